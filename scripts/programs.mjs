@@ -116,7 +116,7 @@ async function buildConsole() {
     outdir: 'dist/console',
     bundle: true,
     format: 'esm',
-    target: ['chrome122', 'firefox131', 'safari18.4'],
+    target: ['chrome123', 'firefox131', 'safari18.4'],
     loader: { '.html': 'copy', '.svg': 'copy' },
     logLevel: 'warning',
     plugins: [onlyUsedClientModules()],

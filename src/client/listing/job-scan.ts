@@ -41,7 +41,7 @@ export class JobScan extends KeyScan {
 }
 
 /** Finds the jobs among keys, which are given by their text. */
-function listJobs(keys: ReadonlyMap<string, StoredKey>): JobInfo[] {
+export function listJobs(keys: ReadonlyMap<string, StoredKey>): JobInfo[] {
   const byParent = Map.groupBy(keys, ([text]) => text.slice(0, text.lastIndexOf('/') + 1));
   const jobs = new Map<string, JobInfo>();
   const read = (text: string): Uint8Array => keys.get(text)?.value ?? new Uint8Array();

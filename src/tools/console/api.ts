@@ -141,7 +141,6 @@ export async function callUnary<T>(path: string, request: object, origin = curre
 /**
  * Sends an operator's write once, marked for the audit log as `act`. If it fails with `isUnavailable`, it may have been
  * applied.
- * @public
  */
 export async function callWrite<T>(path: string, request: object, act: JobAct | 'true' = 'true'): Promise<T> {
   const metadata = { [`Grpc-Metadata-${administrativeKey}`]: act };
@@ -150,7 +149,6 @@ export async function callWrite<T>(path: string, request: object, act: JobAct | 
 
 /**
  * The flags with which leasectl reaches this cluster as the page's user. `client.json` stands for the user's file.
- * @public
  */
 export function connectionFlags(): readonly string[] {
   const isSecure = location.protocol === 'https:';
@@ -211,7 +209,7 @@ export const hasEnded = async (ID: string): Promise<boolean> =>
   (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';
 export const fetchExpiringLeases = (limit: number): Promise<ExpiringLeases> =>
   callUnary('/v1/lease/soonest', { limit });
-/** Reads the member's own records, which needs no leader. @public */
+/** Reads the member's own records, which needs no leader. */
 export const readCommitTimes: CommitTimesReader = async (revisions) => {
   type Times = { readonly commit_times?: readonly { readonly min_ago_ms?: string; readonly max_ago_ms?: string }[] };
   const request = { revisions: revisions.map(String), serializable: true };

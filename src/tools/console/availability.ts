@@ -1,15 +1,22 @@
 /** Decides whether the cluster can serve, and words the notice at the top of the page. Performs no I/O. */
+import type { Action } from './actions.ts';
 import type { ClusterStatus, MemberStatus } from './api.ts';
-import { formatList, memberName } from './format.ts';
+import { capitalize, formatList, memberName } from './format.ts';
 
 export interface Notice {
-  /** During an `outage`, the page has no current data about locks and leases. */
-  readonly severity: 'warning' | 'outage';
+  /** An `error` keeps work from being done. During an `outage`, the page also has no current data. */
+  readonly severity: 'warning' | 'error' | 'outage';
+  /** It stays the same while the problem lasts. */
   readonly title: string;
   readonly cause: string;
-  /** What it means for the holders of locks. */
+  /** The text of an application's error. */
+  readonly error?: string | undefined;
+  /** What it means for the applications. */
   readonly effect?: string;
   readonly steps?: readonly string[];
+  readonly command?: string;
+  readonly actions?: readonly Action[];
+  readonly link?: { readonly text: string; readonly href: string };
 }
 
 /** An election normally ends within this many polls. */
@@ -71,7 +78,7 @@ export function assessCluster(status: ClusterStatus, leaderlessPolls: number): N
     title: 'No leader',
     cause: `${responding} of ${voters.length} voting members are responding, but they have not elected a leader.`,
     effect: outageEffect,
-    steps: ["Look for problems on the members' cards below, and in their logs.", `Then ${checkLinks}`],
+    steps: ['Look for problems under Members, and in their logs.', `Then ${checkLinks}`],
   };
 }
 
@@ -92,13 +99,31 @@ export const noneReady: Notice = {
   steps: ['Start the members that are down. The cluster then recovers by itself.', `If all are running, ${checkLinks}`],
 };
 
-export const disconnected: Notice = {
-  severity: 'outage',
-  title: 'This page cannot reach any member',
-  cause: 'Either the members are down, or this browser has no connection to them. The cluster may be working.',
-  steps: [
+/** `commandError` is given if `leasectl console` serves the page. */
+export function describeDisconnection(commandError?: string): Notice {
+  const ownSteps = [
     "Open another member's console, with the links below. In Firefox, a page that needs both a certificate and a password reaches only its own member.",
     'Check your connection, including any VPN or port forwarding. The page keeps trying.',
-    'Run "leasectl doctor" on a machine that reaches the members, and start those that are down.',
-  ],
+  ];
+  return {
+    severity: 'outage',
+    title: 'This page cannot reach any member',
+    cause:
+      commandError === undefined
+        ? 'Either the members are down, or this browser has no connection to them. The cluster may be working.'
+        : `${capitalize(commandError)}.`,
+    steps: [
+      ...(commandError === undefined ? ownSteps : []),
+      'Run "leasectl doctor" on a machine that reaches the members, and start those that are down.',
+    ],
+  };
+}
+
+/** A member does not say which of the two has happened. */
+export const withdrawn: Notice = {
+  severity: 'error',
+  title: "This team's file is no longer valid",
+  cause: 'An operator has replaced the file, or removed the team. Every member refuses it.',
+  effect: 'Applications that still use this file are refused too.',
+  steps: ['If the team still exists, get its new file from an operator, and open the console with that.'],
 };

@@ -3,15 +3,20 @@ import type { ClusterStatus } from './api.ts';
 import { formatId, memberName } from './format.ts';
 import { type Fields, type Sentence, toSentence } from './log-sentences.ts';
 
-/** Why a lease ended. `deleted` applies to a key-bound lease whose last key was deleted. */
-export type Cause = 'expired' | 'revoked' | 'deleted';
-
 export interface ClusterEvent {
-  readonly cause?: Cause;
   readonly atMs: number;
   readonly level: string;
   readonly text: string;
   readonly details: string;
+  /** Events of the same origin that follow each other closely have one cause. */
+  readonly origin?: string | undefined;
+  /** The view of the lock, job or group that it is about. */
+  readonly href?: string | undefined;
+}
+
+/** An event with the others that had the same cause, oldest first. */
+export interface EventGroup extends ClusterEvent {
+  readonly related: readonly ClusterEvent[];
 }
 
 interface ParsedLine {
@@ -25,7 +30,9 @@ interface ParsedLine {
 
 /** These lines become events in `lease-ends.ts`, together with what the page observes about the same lease. */
 export const lostLeaseMessage = 'a previously renewed lease expired';
-const shownMax = 40;
+const shownMax = 60;
+/** The leases of a process that dies expire within their TTL, and members notice a death within seconds. */
+const sameCauseMs = 15_000;
 
 interface MergedEvent {
   readonly first: ParsedLine;
@@ -71,19 +78,36 @@ export function mergeEvents(status: ClusterStatus, observed: readonly ClusterEve
   return [...observed, ...all.map(toEvent).reverse()].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
 }
 
+/** Takes and returns the newest first. The first warning of a group stands for it. */
+export function groupEvents(events: readonly ClusterEvent[]): readonly EventGroup[] {
+  const groups: ClusterEvent[][] = [];
+  for (const event of events.toReversed()) {
+    const group = groups.findLast(([first]) => event.origin !== undefined && first?.origin === event.origin);
+    if (group !== undefined && event.atMs - (group[0] as ClusterEvent).atMs <= sameCauseMs) group.push(event);
+    else groups.push([event]);
+  }
+  return groups
+    .map((group) => {
+      const lead = group.find(({ level }) => level !== 'info') ?? (group[0] as ClusterEvent);
+      return { ...lead, related: group.filter((each) => each !== lead) };
+    })
+    .sort((a, b) => b.atMs - a.atMs);
+}
+
 function toEvent({ first, last, sentences, countBySource }: MergedEvent): ClusterEvent {
   const sources = [...countBySource.keys()];
-  const { text, details = '', level = first.level, windowMs } = sentences.at(-1) as Sentence;
+  const { text, details = '', level = first.level, windowMs, origin } = sentences.at(-1) as Sentence;
   if (windowMs === Number.POSITIVE_INFINITY) {
     // These lines report one fact. Prefer the longest text, because only some members know its cause.
     const [longest = ''] = sentences.map((each) => each.text(sources)).sort((a, b) => b.length - a.length);
-    return { atMs: first.atMs, level, text: longest, details };
+    return { atMs: first.atMs, level, text: longest, details, origin };
   }
   const times = Math.max(...countBySource.values());
   const { atMs } = times > 1 ? last : first;
   return {
     atMs,
     level,
+    origin,
     text: text(sources),
     details: times > 1 ? `${details} Logged ${times} times.`.trim() : details,
   };

@@ -1,5 +1,6 @@
 /** Formats numbers, durations, IDs and keys for display. */
 import { escapeControls } from '../../client/listing/escape.ts';
+import { parseTimeMs } from '../../client/listing/jobs.ts';
 import { parseTeamUser } from '../../proto/team.ts';
 
 const nameLengthMax = 64;
@@ -27,9 +28,46 @@ export function formatTtl(ms: number): string {
   return formatDuration(ms).replace('.0', '');
 }
 
-/** Formats Unix milliseconds as the local time of day. */
+/** Formats Unix milliseconds in the browser's zone, with the date unless it is today. */
 export function formatTime(atMs: number): string {
-  return new Date(atMs).toLocaleTimeString('en-GB');
+  const at = new Date(atMs);
+  // Swedish dates are those of ISO 8601.
+  const [day, time] = [at.toLocaleDateString('sv'), at.toLocaleTimeString('en-GB')];
+  return day === new Date().toLocaleDateString('sv') ? time : `${day} ${time}`;
+}
+
+/** The browser's zone, as in `Europe/Berlin (UTC+1)`. */
+export function formatZone(): string {
+  const format = new Intl.DateTimeFormat('en', { timeZoneName: 'shortOffset' });
+  const offset = format.formatToParts().find(({ type }) => type === 'timeZoneName')?.value ?? '';
+  const { timeZone } = format.resolvedOptions();
+  return timeZone === 'UTC' ? timeZone : `${timeZone} (${offset.replace('GMT', 'UTC')})`;
+}
+
+/** As in `in 3 min 20 s` or `12 s ago`. */
+export function formatRelative(atMs: number, nowMs: number): string {
+  const length = formatTtl(Math.round(Math.abs(atMs - nowMs) / 1_000) * 1_000);
+  return atMs > nowMs ? `in ${length}` : `${length} ago`;
+}
+
+/** An occurrence that stands for a time is shown like any other time. */
+export function formatOccurrence(occurrence: string): string {
+  const timeMs = parseTimeMs(occurrence);
+  return timeMs === undefined ? occurrence : formatTime(timeMs);
+}
+
+/** Converts the first occurrence in a message of the library or the diagnosis. Commands and errors keep their times. */
+export function withLocalOccurrence(text: string): string {
+  return text.replace(/(?<=^| for )\d{4}-[\d-]{5}T[\d:.]+Z/, formatOccurrence);
+}
+
+/** As in `1 lock` or `2 locks`. */
+export function formatQuantity(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** Sorts names and joins them: `n1, n2 and n3`. */
@@ -86,7 +124,10 @@ export function formatError(error: unknown): string {
 }
 
 export function decodeBase64(base64 = ''): Uint8Array {
-  return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
 }
 
 export function formatKey(base64: string): string {

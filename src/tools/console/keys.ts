@@ -4,15 +4,6 @@ import type { StoredKey } from '../../client/listing/queues.ts';
 import { callUnary } from './api.ts';
 import { decodeBase64 } from './format.ts';
 
-/** A search for locks or jobs reads the names of about this many keys at most. */
-export const namesMax = 50_000;
-
-export interface Found<Item> {
-  readonly items: readonly Item[];
-  /** False if a limit has cut the search short. */
-  readonly isComplete: boolean;
-}
-
 export type JsonKey = Readonly<Partial<Record<'key' | 'value' | 'lease' | 'create_revision' | 'mod_revision', string>>>;
 
 export function encodeBase64(key: string | Uint8Array): string {

@@ -1,5 +1,14 @@
 /** Words a member's log line as a sentence about named members. */
-import { formatDelay, formatDuration, formatId, formatList, formatUser, shorten } from './format.ts';
+import {
+  capitalize,
+  formatDelay,
+  formatDuration,
+  formatId,
+  formatList,
+  formatOccurrence,
+  formatUser,
+  shorten,
+} from './format.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -13,6 +22,7 @@ export interface Sentence {
   readonly details?: string;
   /** Overrides the level of the line. */
   readonly level?: 'warn';
+  readonly origin?: string;
 }
 
 interface Line {
@@ -54,8 +64,10 @@ const membershipTexts: readonly (readonly [RegExp, string])[] = [
 /** Returns undefined for a routine line. */
 export function toSentence(line: Line): Sentence | undefined {
   if (routineMessages.test(line.message)) return undefined;
-  const known = describeLeader(line) ?? describeProblem(line) ?? describeChange(line) ?? describeActivity(line);
-  return known ?? describeAudit(line) ?? quote(line);
+  // A member that stops or starts is followed by an election, by reports about its links, and by its catching up.
+  const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
+  if (ofMembers !== undefined) return { ...ofMembers, origin: 'members' };
+  return describeChange(line) ?? describeAudit(line) ?? quote(line);
 }
 
 /** An audit line begins with the user and the address. Its other fields are the object of the act. */
@@ -64,8 +76,10 @@ function describeAudit({ message, fields, source, member }: Line): Sentence | un
   const { user, address, omittedBefore: _, ...object } = fields;
   const who = `${formatUser(String(user)) || 'a client'} at ${String(address).replace(/:\d+$/, '')}`;
   const text = message.startsWith('refused') ? `${source} ${message} of ${who}.` : `Audit: ${message}, by ${who}.`;
-  const format = (name: string, value: string): string =>
-    name === 'member' ? member(name) : name === 'lease' ? formatId(value) : shorten(value);
+  const format = (name: string, value: string): string => {
+    if (name === 'until' || name === 'occurrence') return formatOccurrence(value);
+    return name === 'member' ? member(name) : name === 'lease' ? formatId(value) : shorten(value);
+  };
   const details = Object.entries(object)
     .map(([name, value]) => `${name}: ${format(name, String(value))}`)
     .join('; ');
@@ -174,8 +188,4 @@ function quote({ message, fields, member }: Line): Sentence {
     text: (sources) => `${formatList(sources)} ${sources.length === 1 ? 'reports' : 'report'}: ${message}.`,
     details,
   };
-}
-
-function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -21,8 +21,8 @@ export class RateHistory {
   readonly rates: Rates[] = [];
   #last = new Map<string, Report>();
 
-  /** Records a poll and returns the activity since the previous one. */
-  add({ members }: ClusterStatus, atMs: number): Rates {
+  /** Records a poll. */
+  add({ members }: ClusterStatus, atMs: number): void {
     const before = this.#last;
     this.#last = new Map(members.flatMap(({ id, report }) => (report === undefined ? [] : [[id, report]])));
     if (this.rates.length === 0) this.rates.push(...backfill([...this.#last.values()], atMs));
@@ -32,11 +32,9 @@ export class RateHistory {
       // A member seen for the first time has no baseline.
       if (previous !== undefined) sum.add(previous, report);
     }
-    const rates = sum.toRates(atMs);
     // The server collects reports at most once a second, so a poll may repeat the previous counters.
-    if (sum.hasAdvanced) this.rates.push(rates);
+    if (sum.hasAdvanced) this.rates.push(sum.toRates(atMs));
     while (this.rates[0] !== undefined && this.rates[0].atMs < atMs - retentionMs) this.rates.shift();
-    return rates;
   }
 }
 

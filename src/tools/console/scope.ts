@@ -1,6 +1,7 @@
 /** Keeps who the user is and which keys they may read, and converts between full names and those in their namespace. */
 import type { ByteRange } from '../../client/listing/key-scan.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
+import { parseTeamUser } from '../../proto/team.ts';
 import { ApiError, type ClusterStatus } from './api.ts';
 import { decodeBase64, formatError, formatList, shorten } from './format.ts';
 import { prefixRange } from './keys.ts';
@@ -55,6 +56,11 @@ export function shownName(name: string): string {
   return shorten(withoutNamespace(name));
 }
 
+/** What a command of `leasectl` calls this name. Only a team's file makes it add a namespace. */
+export function commandName(name: string): string {
+  return parseTeamUser(scope.user) === undefined ? name : withoutNamespace(name);
+}
+
 /** The full names that the user may mean. A name in a namespace can itself begin with the namespace. */
 export function fullNames(typed: string): readonly [string, ...string[]] {
   const { namespace } = scope;
@@ -67,10 +73,14 @@ export function matchesFilter(name: string, filter: string): boolean {
   return text.includes(filter.toLowerCase()) || (filter.startsWith(scope.namespace) && name.startsWith(filter));
 }
 
+export function isDenial(error: unknown): boolean {
+  return error instanceof ApiError ? error.status === 403 : /permission denied/.test(formatError(error));
+}
+
 /** Like `formatError`, but a denial says what the user may read. */
 export function describeFailure(error: unknown): string {
-  const isDenied = error instanceof ApiError ? error.status === 403 : /permission denied/.test(formatError(error));
-  if (!isDenied) return formatError(error);
+  if (!isDenial(error)) return formatError(error);
+  if (scope.readable === undefined) return 'Your user may not read any keys. An operator can grant it a role.';
   const prefixes = (scope.readable ?? []).flatMap((range) => prefixOf(range) ?? []).map((each) => shorten(each));
   const allowed = prefixes.length === 0 ? '' : ` You may read the names that begin with ${formatList(prefixes, 'or')}.`;
   return `Your user may not read this.${allowed}`;

@@ -1,19 +1,26 @@
 /** Runs the queries of `leasectl why` through the JSON API. Reports the members that the browser cannot reach. */
 
+import { type Suggestion, suggest } from '../../base/shell.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
 import type { Messages, ResponseHeader, WatchResponse } from '../../proto/generated/messages.ts';
 import { explain, type Replayed } from '../diagnosis/explain.ts';
 import type { ExplainResponse } from '../diagnosis/explain-response.ts';
-import type { HolderTracker } from '../diagnosis/holders.ts';
-import type { Row } from '../diagnosis/rows.ts';
+import type { HolderTracker, KeyEvent } from '../diagnosis/holders.ts';
 import type { MemberReport } from '../diagnosis/timeline.ts';
-import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
-import type { Cause } from './events.ts';
+import {
+  ApiError,
+  type ClusterStatus,
+  callStream,
+  callUnary,
+  connectionFlags,
+  type MemberStatus,
+  readCommitTimes,
+} from './api.ts';
 import { currentOrigin } from './failover.ts';
 import { decodeBase64, memberName } from './format.ts';
 import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
-import { mayRead } from './scope.ts';
+import { commandName, mayRead } from './scope.ts';
 
 type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
@@ -41,22 +48,25 @@ interface JsonWatchResponse
 const endCauses = Object.keys(LeaseEndCause);
 const clientStates = Object.keys(LeaseRenewalsClient);
 const incidentKinds = Object.keys(IncidentKind);
-/** Covers the causes of both key deletions and lease ends. */
-const causes: Readonly<Record<string, Cause>> = {
+const causes: Readonly<Record<string, KeyEvent['cause']>> = {
   EXPIRED: 'expired',
   REVOKED: 'revoked',
   DELETED: 'deleted',
-  EMPTIED: 'deleted',
 };
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
 
-/** Returns the rows that explain a lease, key, lock or job. With `isLock`, the name is never read as a lease ID. */
+export type Explanation = Awaited<ReturnType<typeof explain>>;
+
+/** The picture of a lock shows this many former holders. */
+const pastMax = 50;
+
+/** Explains a lease, key, lock or job. With `isLock`, the name is never read as a lease ID. */
 export async function fetchExplanation(
   name: string,
   { header, members }: ClusterStatus,
   isLock: boolean,
-): Promise<readonly Row[]> {
+): Promise<Explanation> {
   const fetchReports = (lease: bigint) => {
     const selected = askMember(lease, currentOrigin());
     return Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease, selected)));
@@ -64,20 +74,20 @@ export async function fetchExplanation(
   const isLocal = members.find(({ id }) => id === header.member_id)?.report?.leader === undefined;
   const replay = async (key: string, tracker: HolderTracker): Promise<Replayed> => {
     const revision = await replayHistory(key, tracker);
-    return { isLocal, readValue: (other) => readValue(other, revision), readHoldTimes: holdTimesReader(isLocal) };
+    const readHoldTimes = holdTimesReader(isLocal);
+    return { isLocal, readValue: (other) => readValue(other, revision), readHoldTimes, readCommitTimes };
   };
-  return (await explain(name, { nowMs: Date.now, fetchReports, replay }, { isLock })).rows;
+  const advise = (command: string, { name: target, token }: Suggestion): string =>
+    suggest(command, { name: target && commandName(target), token, connection: connectionFlags() });
+  return await explain(name, { nowMs: Date.now, fetchReports, replay, suggest: advise }, { isLock, pastMax });
 }
 
 /**
- * Returns why and when a lease ended, or undefined if the member does not report it. This can take seconds, because the
- * member first pings the client of an expired lease.
+ * Returns the revision that deleted the keys of an ended lease, or 0. This can take seconds, because the member first
+ * pings the client of an expired lease.
  */
-export async function fetchEnd(
-  id: string,
-): Promise<{ readonly cause: Cause | undefined; readonly agoMs: number; readonly revision: bigint } | undefined> {
-  const { end } = (await callExplain(id, currentOrigin()).catch(() => undefined)) ?? {};
-  return end && { cause: causes[end.cause ?? ''], agoMs: Number(end.ago_ms ?? 0), revision: toBigInt(end.revision) };
+export async function fetchEndRevision(id: string): Promise<bigint> {
+  return toBigInt((await callExplain(id, currentOrigin())).end?.revision);
 }
 
 function callExplain(id: string, origin: string): Promise<JsonExplainResponse> {

@@ -21,6 +21,15 @@ export interface DescribedProblem<Id> {
   readonly text: string;
 }
 
+const guide = 'docs/operate/troubleshooting.md';
+
+export const problemRemedies: Readonly<Record<DescribedProblem<unknown>['topic'], string>> = {
+  disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
+  'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
+  'free space': 'free disk space or memory on that member, which then recovers by itself: docs/OPERATING.md#space',
+  pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
+};
+
 const diskKinds = ['slow_disk', 'hung_disk'];
 const spaceKinds = ['full_disk', 'low_memory'];
 /** The default election timeout. */

@@ -11,7 +11,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { Client } from '../../../src/client/client.ts';
 import { createCluster } from '../../cluster/cluster-file/fixture.ts';
 import { findChromium } from './browser.ts';
-import { checkLayouts, expectPageText } from './page-checks.ts';
+import { checkLayouts, expectPageText, openView } from './page-checks.ts';
 
 const program = findChromium();
 let browser: Browser;
@@ -63,7 +63,7 @@ test("a team's certificate signs it in, and shows only its own locks and jobs un
   run(cluster.memberFile, 'team', 'add', 'billing', '--out=billing');
   run('billing/client.json', 'cert');
   const billing = cluster.client({ clusterFile: join(cluster.folder, 'billing/client.json') });
-  await billing.lock('invoice/42', { ttl: '60s', label: 'own' });
+  const { token } = await billing.lock('invoice/42', { ttl: '60s', label: 'own' });
   await billing.once('report', { occurrence: 'monday' }, () => {});
   await cluster.client().lock('shop/order', { ttl: '60s' });
   const origin = `https://${cluster.addresses.a}`;
@@ -71,7 +71,7 @@ test("a team's certificate signs it in, and shows only its own locks and jobs un
   const clientCertificates = [{ origin, pfxPath, passphrase: 'leasehold' }];
   const { page, expectText } = await openPage(origin, { clientCertificates, ignoreHTTPSErrors: true });
   await expectText('#user', 'team billing, in the namespace billing/');
-  const names = () => page.locator('.listing td:first-child').allInnerTexts();
+  const names = () => page.locator('td:first-child').allInnerTexts();
   await expect.poll(names).toEqual(['invoice/42', 'report']);
   for (const [name, text] of [
     ['invoice/42', '(own)'],
@@ -86,12 +86,21 @@ test("a team's certificate signs it in, and shows only its own locks and jobs un
   expect(await page.content()).not.toContain('shop/');
   expect(cluster.log('a')).not.toContain('refused a request');
   await page.locator('#change-user').click();
-  await page.locator('#sign-in').waitFor();
+  await page.locator('#sign-in [name=password]').fill('cancelled');
   await page.locator('#change-user').click();
+  await page.locator('#change-user').click();
+  expect(await page.locator('#sign-in [name=password]').inputValue()).toBe('');
+  await page.locator('#change-user').click();
+  await openView(page, 'lock?name=billing/invoice/42');
+  await page.getByRole('button', { name: 'End holder' }).click();
+  await expectText('dialog code', `--cluster-file=client.json unlock --token=${token} invoice/42`);
+  await page.keyboard.press('Escape');
+  await openView(page, '');
   await expect.poll(names).toEqual(['invoice/42', 'report']);
   run(cluster.memberFile, 'team', 'rekey', 'billing', '--out=billing2');
   await expect.poll(names).toEqual([]);
-  await expectText('#error-banner', "this team's file is no longer valid");
+  await expectText('#notices', 'An operator has replaced the file, or removed the team');
+  expect(await page.locator('body').innerText()).not.toMatch(/Try|rekey/);
 }, 120_000);
 
 test('behind a load balancer, the page works without reaching any member directly', async () => {
@@ -106,17 +115,18 @@ test('behind a load balancer, the page works without reaching any member directl
     (route) => route.abort(),
   );
   await expectText('#summary', '3 of 3 members responding');
-  await page.locator('#locks button').click();
+  await page.locator('#locks a').click();
   await expectText('#why', '(billing)');
   await expectText('#why', 'active');
   await cluster.members[0].stop('SIGKILL');
   targets.shift();
-  await expectText('#availability', `${cluster.members[0].name} is not responding`);
+  await expectText('#notices', `${cluster.members[0].name} is not responding`);
   await client.lock('later');
+  await openView(page, 'locks');
   await expectText('#locks', 'later');
   targets.splice(0, 2, cluster.endpoints[0]);
-  await expectText('#availability', 'This page cannot reach any member');
-  await expectText('#lock-list .stale-mark:visible', 'Not current');
+  await expectText('#notices', 'This page cannot reach any member');
+  await expectText('.stale-mark', 'Not current');
   await page.unrouteAll();
   await expectText('#error-banner', 'is not responding. Showing data from n');
 }, 120_000);
@@ -135,10 +145,14 @@ test('the sign-in form reports an outage, and uses another member if its own has
   const { page, expectText } = await openPage(`http://${own.endpoint}/console`);
   await page.locator('#sign-in [name=name]').fill('root');
   await page.locator('#sign-in [name=password]').fill('secret');
-  await expectText('#availability.outage', 'Signing in needs a quorum');
+  await expectText('#notices .outage', 'Signing in needs a quorum');
+  await page.keyboard.press('Enter');
+  await expectText('#sign-in-error', 'signing in needs a quorum');
+  await page.getByRole('button', { name: 'Sign in', exact: true }).waitFor();
   await checkLayouts(page, 'sign-in-outage');
   for (const member of [second, third]) member.start();
-  await page.locator('#availability').waitFor({ state: 'hidden' });
+  await page.locator('#notices').waitFor({ state: 'hidden' });
+  expect(await page.locator('#sign-in-error').innerText()).toBe('');
   await cluster.ready(60_000);
   await own.stop('SIGKILL');
   await expectText('#error-banner', `${own.name} is not responding. Signing in at n`);

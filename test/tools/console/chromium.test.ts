@@ -2,16 +2,19 @@
  * The console in Chromium, on a three-member cluster. Screenshots are saved in `.cache/console`.
  * @module-tag slow
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
 import { findChromium } from './browser.ts';
-import { checkLayouts, expectPageText } from './page-checks.ts';
+import { checkLayouts, expectPageText, explain, openView } from './page-checks.ts';
 
 const program = findChromium();
+const leasectl = 'dist/bin/leasectl.js';
 /** Looks like markup, and must stay text. */
 const key = '<img src=x onerror=alert(1)>';
 
@@ -31,7 +34,7 @@ describe('the console', () => {
     await cluster.ready(60_000);
     leader = await cluster.leader();
     follower = cluster.members.find((member) => member !== leader) as MemberProcess;
-    page = await browser.newPage({ viewport: { width: 1280, height: 900 }, locale: 'en', isMobile: true });
+    page = await browser.newPage({ viewport: { width: 1280, height: 900 }, locale: 'en', timezoneId: 'Asia/Tokyo' });
     page.on('console', (message) => errors.push(message.text()));
     page.on('pageerror', (error) => errors.push(error.message));
     await page.goto(`http://${follower.endpoint}/`);
@@ -48,14 +51,17 @@ describe('the console', () => {
     const response = await fetch(`http://${follower.endpoint}${path}`, { method: 'POST', body: JSON.stringify(body) });
     return (await response.json()) as T;
   };
+  const rootPost = async (path: string, body: object) => {
+    const { token } = await post<{ token: string }>('/v3/auth/authenticate', { name: 'root', password: 'root-secret' });
+    const options = { method: 'POST', body: JSON.stringify(body), headers: { Authorization: token } };
+    expect((await fetch(`http://${follower.endpoint}${path}`, options)).status).toBe(200);
+  };
   const expectText = (selector: string, text: string) => expectPageText(page, selector, text);
 
-  const search = async (name: string) => {
-    await page.locator('#why-name').fill(name);
-    await page.locator('#why-name').press('Enter');
-  };
-
-  const listLocks = (filter: string) => page.locator('#locks-filter').fill(filter);
+  const search = (name: string) => explain(page, name);
+  const open = (view: string) => openView(page, view);
+  const list = (view: string, filter: string) => open(`${view}?filter=${encodeURIComponent(filter)}`);
+  const listLocks = (filter: string) => list('locks', filter);
   const expectNames = (table: string, names: readonly string[]) =>
     expect.poll(() => page.locator(`#${table} td:first-child`).allTextContents()).toEqual(names);
   const focusedId = () => page.evaluate('document.activeElement.id');
@@ -68,27 +74,48 @@ describe('the console', () => {
 
   const checkLayout = (name: string) => checkLayouts(page, name);
 
-  test('shows members, leases and ended leases, and escapes their keys', async () => {
+  test('an empty cluster says what the page is for, with commands that make a lock and a job appear', async () => {
     await expectText('#summary', `3 of 3 members responding, ${leader.name} is the leader`);
-    const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL: 2 });
+    await expectText('#all-well', 'Nothing is wrong');
+    await expectText('#welcome', 'who holds and awaits each lock');
+    await checkLayout('empty');
+    const run = async (selector: string) => {
+      const command = (await page.locator(selector).innerText()).replace(
+        'leasectl',
+        `exec '${process.execPath}' ${leasectl}`,
+      );
+      const child = spawn('sh', ['-c', command], { stdio: 'ignore' });
+      return { child, exited: once(child, 'exit') };
+    };
+    const { child, exited } = await run('#welcome code');
+    onTestFinished(() => void child.kill());
+    await expectNames('locks', ['demo']);
+    child.kill('SIGINT');
+    await exited;
+    await open('jobs');
+    await (await run('.empty code')).exited;
+    await expectNames('jobs', ['demo']);
+    await post('/v3/kv/deleterange', { key: btoa('once:demo:last') });
+  });
+
+  test('lists the leases with their keys as text, and their routine ends are no events', async () => {
+    await open('leases');
+    const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL: 4 });
     await post('/v3/kv/put', { key: btoa(key), value: btoa('x'), lease: ID });
     await post('/v3/lease/grant', { TTL: 60, ID: 0xa1 });
     await post('/v3/kv/put', { key: btoa('invoice/a1'), lease: 0xa1 });
-    const txn = { success: [{ request_put: { key: btoa('cache/42'), lease: 0xa2 } }] };
-    await post('/v1/kv/txn', { txn, leases: [{ id: 0xa2, ttl_ms: 60_000 }] });
     await expectText('#leases', key);
-    await expectText('#leases', 'cache/42');
+    await expectText('#leases', 'invoice/a1');
     await post('/v3/lease/revoke', { ID: 0xa1 });
-    await post('/v3/kv/deleterange', { key: btoa('cache/42') });
-    await expectText('#events', `The key ${key} expired after its TTL of 2 s.`);
-    await expectText('#events li:has(.expired)', key);
-    await expectText('#events li:not(:has(.cause)):has-text("invoice")', 'The lease of the lock invoice ended.');
-    await expectText('#events li:has(.deleted)', 'cache/42');
+    await expect.poll(() => page.locator('#view').innerText()).not.toContain(key);
+    await open('events');
+    await expectText('#events', 'started');
+    expect(await page.locator('#events').innerText()).not.toMatch(/expired|lost|onerror/);
   });
 
   test('the search explains a key, a lease and a lock, from all members, also after a compaction', async () => {
     await search(key);
-    await expectText('#why', '(TTL 2 s) expired at');
+    await expectText('#why', '(TTL 4 s) expired at');
     await search('a1');
     await expectText('#why', '(TTL 60 s) was revoked at');
     await search('nobody');
@@ -110,11 +137,12 @@ describe('the console', () => {
     const { token } = await client.semaphore('exports', { session, limit: 3, label: key });
     const heldSinceMs = performance.now();
     client.lock('exports', { session, label: 'next' }).catch(() => {});
+    await open('locks');
     const row = [
       'exports',
       'semaphore 1/3',
       `${hostname()} pid ${process.pid} (${key})`,
-      expect.stringMatching(/^([4-9]|\d\d)s$/),
+      expect.stringMatching(/^([4-9]|\d\d) s$/),
       `${hostname()} pid ${process.pid} (next)`,
       `${token}`,
       expect.stringMatching(/^\d\d s$/),
@@ -126,32 +154,45 @@ describe('the console', () => {
     await checkLayout('locks');
   });
 
-  test('pages through locks in both directions, keeps each page current, and filters by any part of a name', async () => {
+  test('pages through locks in numeric order, filters by name or holder, and keeps both in the address', async () => {
     await using client = new Client({ endpoints: cluster.endpoints });
     await using session = await client.session({ ttl: '60s' });
-    const names = Array.from({ length: 60 }, (_, index) => `shard/${100 + index}`);
-    const locks = await Promise.all(names.map((name) => client.lock(name, { session })));
-    await listLocks('shard/');
+    const names = Array.from({ length: 60 }, (_, index) => `shard/${index}`);
+    const locks = await Promise.all(names.map((name, n) => client.lock(name, { session, label: `worker-${n % 30}.` })));
+    await page.locator('#filter').pressSequentially('shard/');
     await expectNames('locks', names.slice(0, 25));
     for (const [button, from] of [
-      ['next', 25],
-      ['next', 50],
-      ['previous', 25],
-      ['next', 50],
+      ['Next', 25],
+      ['Next', 50],
+      ['Previous', 25],
+      ['Next', 50],
     ]) {
-      await page.locator(`#locks-${button}`).press('Enter');
+      await page.getByRole('button', { name: button }).press('Enter');
       await expectNames('locks', names.slice(from, from + 25));
     }
-    await expectText('#locks-note', '51 to 60 of 60');
-    expect([await focusedId(), await page.locator('#locks-next').isDisabled()]).toEqual(['locks-next', true]);
-    await page.locator('#locks button', { hasText: 'shard/159' }).focus();
+    await expectText('.pager', '51 to 60 of 60');
+    expect(await page.locator(':focus').innerText()).toBe('Next');
+    expect(new URL(page.url()).hash).toBe('#/locks?filter=shard/&page=3');
+    await page.reload();
     await locks[59].release();
     await expectNames('locks', names.slice(50, 59));
-    expect(await focusedId()).toBe('lock-list');
-    await listLocks(' 42 ');
-    await expectNames('locks', ['shard/142']);
-    await page.locator('#locks-filter').press('Escape');
-    await expectText('#locks-note', '1 to 25 of 60');
+    await page.locator('#filter').fill(' /42 ');
+    await expectNames('locks', ['shard/42']);
+    await page.locator('#filter').fill('WORKER-7.');
+    await expectNames('locks', ['shard/7', 'shard/37']);
+    await page.locator('#filter').press('Escape');
+    await expectText('.pager', '1 to 25 of 60');
+  });
+
+  test('the view of a lock pages through all its waiters', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await client.lock('queue');
+    for (let n = 0; n < 30; n++) client.lock('queue').catch(() => {});
+    await open('lock?name=queue&page=2');
+    await expectText('.pager', '26 to 30 of 30');
+    await expect
+      .poll(() => page.locator('#waiters [data-title=Waiting]').allInnerTexts())
+      .toEqual(Array(5).fill(expect.stringMatching(/^\d+ s$/)));
   });
 
   test('an open explanation follows the holder, and a pause marks everything as not current', async () => {
@@ -163,46 +204,40 @@ describe('the console', () => {
     await using _second = await client.lock('open', { label: 'second' });
     await expectText('#why', '(second)');
     await page.locator('#pause').click();
-    expect(await page.locator('.stale-mark:visible').count()).toBe(6);
+    await expect.poll(() => page.locator('.stale-mark').count()).toBe(await page.locator('main section').count());
     await page.locator('#pause').click();
     await expect.poll(() => page.locator('.stale-mark:visible').count()).toBe(0);
   });
 
-  test("shows each job's status and last run as text, in every namespace", async () => {
+  test("shows each job's status and last run as text, in every namespace, and all times in the stated zone", async () => {
     await using client = new Client({ endpoints: cluster.endpoints, label: 'worker' });
     await using shop = new Client({ endpoints: cluster.endpoints, namespace: 'shop/' });
-    await client.once('backup/db', { occurrence: 'monday' }, () => Promise.reject(new Error(key))).catch(() => {});
+    const error = `${key}\nsecond line\u202e`;
+    await client.once('backup/db', { occurrence: 'monday' }, () => Promise.reject(new Error(error))).catch(() => {});
     await client.once('report', { every: '1h' }, () => {});
-    await (await shop.schedule('invoices', { cron: '0 0 1 1 *' }, () => {})).close();
-    await expectText('#jobs', `${new Date().getUTCFullYear() + 1}-01-01 00:00:00`);
-    await expectText('#jobs-note', '3 in total, 1 overdue, missed or failed');
-    const [name, status, , , occurrence, started, took, where, result] = await page
-      .locator('#jobs td')
-      .allTextContents();
-    expect([name, status, occurrence, result]).toEqual(['backup/db', 'failed', 'monday', `failed: ${key}`]);
-    expect(where).toBe(`${hostname()} pid ${process.pid} (worker)`);
-    expect(Math.abs(Date.parse(`${started}Z`) - Date.now())).toBeLessThan(60_000);
-    expect(took).toMatch(/^\d+ ms$/);
+    await (await shop.schedule('invoices', { cron: '0 0 1 1 *', timeZone: 'UTC' }, () => {})).close();
+    await open('jobs');
+    await expectText('#zone', 'Asia/Tokyo (UTC+9)');
+    const nextYear = `${new Date().getUTCFullYear() + 1}-01-01 09:00:00`;
+    await expectText('#jobs', nextYear);
+    await expectText('.title', '3 in total, 1 with problems');
+    const [name, status, , , last, took] = await page.locator('#jobs td').allInnerTexts();
+    expect([name, status, took]).toEqual(['backup/db', 'failed', expect.stringMatching(/^\d+ ms$/)]);
+    const [{ startedAt }] = (await client.job('backup/db').show()).runs;
+    const started = new Date(startedAt + 9 * 3_600_000).toISOString().slice(11, 19);
+    expect(last).toBe(
+      `failed, started ${started} on ${hostname()} pid ${process.pid} (worker)\n${key}\nsecond line\\u202e`,
+    );
     await checkLayout('jobs');
-    await page.locator('#jobs-filter').fill('shop/');
+    await page.locator('#jobs a', { hasText: 'backup/db' }).click();
+    for (const part of ['#runs', '#why']) await expectText(part, started);
+    await list('jobs', 'shop/');
     await expectNames('jobs', ['shop/invoices']);
-  });
-
-  test('among hundreds of jobs, failures come first and stand out, with their whole error', async () => {
-    await using client = new Client({ endpoints: cluster.endpoints });
-    const error = `${'The ledger does not balance. '.repeat(6)}See row 4711.`;
-    const run = (n) => client.once(`many/${100 + n}`, { occurrence: 'x' }, () => {});
-    await Promise.all(Array.from({ length: 203 }, (_, n) => run(n)));
-    await client.once('many/last', { occurrence: 'x' }, () => Promise.reject(new Error(error))).catch(() => {});
-    await page.locator('#jobs-filter').fill('many');
-    await expectText('#jobs-note', '1 to 25 of 204, 1 overdue, missed or failed');
-    expect(await page.locator('#jobs .troubled').allInnerTexts()).toEqual([expect.stringContaining(error)]);
-    await expectText('#jobs tbody tr', 'many/last');
-    await checkLayout('many-jobs');
-    await page.locator('#jobs-next').click();
-    await expectText('#jobs tbody tr', 'many/124');
-    await page.locator('#jobs-filter').fill('302');
-    await expectNames('jobs', ['many/302']);
+    await page.locator('#jobs td', { hasText: 'not run yet' }).click();
+    await expectText('#job', '0 0 1 1 * in UTC');
+    await expectText('#job', nextYear);
+    await expectText('#view', 'It has not run yet');
+    await post('/v3/kv/deleterange', { key: btoa('once:backup%2Fdb:last') });
   });
 
   test('lists a lock with thousands of readers', async () => {
@@ -221,47 +256,44 @@ describe('the console', () => {
         .commit();
     }
     await listLocks('readers');
-    await expectText('#locks', 'and 2\u202f996 more holding');
-    expect(await page.locator('#locks tbody tr').count()).toBe(5);
-    await listLocks('');
+    await expectText('#locks', 'and 2\u202f998 more holding');
+    await page.locator('#locks a').click();
+    await expectText('.pager', '1 to 25 of 3\u202f001');
   });
 
-  test('long names keep rows short and look different, and a link leads past them', async () => {
+  test('long names keep rows short and look different', async () => {
     await using client = new Client({ endpoints: cluster.endpoints });
     await using session = await client.session({ ttl: '60s' });
     const padding = 'x'.repeat(250);
     for (const middle of 'abcde') await client.lock(`long/${padding}${middle}${padding}`, { session });
     await listLocks('long/');
-    await expectText('#locks-note', '5 in total');
-    await expectText('#leases', 'long/xxx');
+    await expectText('.title', '5 in total');
     expect(new Set(await page.locator('#locks td:first-child').allInnerTexts()).size).toBe(5);
-    const heights = await page.locator('#locks tr, #leases tr').evaluateAll((rows) => rows.map((r) => r.offsetHeight));
+    const heights = await page.locator('#locks tr').evaluateAll((rows) => rows.map((r) => r.offsetHeight));
     expect(Math.max(...heights)).toBeLessThan(160);
-    await page.locator('#locks button').first().click();
+    await page.locator('#locks a').first().click();
     await expectText('#why', 'long/xxx');
     await checkLayout('long-names');
-    await page.locator('nav a', { hasText: 'Events' }).click();
-    expect(await focusedId()).toBe('event-list');
-    expect((await page.locator('#events-title').boundingBox()).y).toBeLessThan(844);
-    await listLocks('');
   });
 
   test('shows a lease freeze with a countdown', async () => {
     await post('/v1/lease/freeze', { for_ms: 1_200_000, why: 'new switch' });
-    await expectText('#frozen', 'suspended for another 19 min 5');
+    await open('');
+    await expectText('#notices', 'suspended it for another 19 min 5');
+    await expectText('#notices code', 'lease thaw');
     await expectText('#events', 'Lease expiry was suspended for 20 min');
     await search('invoice');
     await expectText('#why', 'lease expiry is suspended');
     await checkLayout('frozen');
     await post('/v1/lease/freeze', {});
-    await page.locator('#frozen').waitFor({ state: 'hidden' });
-    await search('invoice');
+    await page.locator('#notices').waitFor({ state: 'hidden' });
     await expectText('#why', 'lease expiry was suspended for');
   });
 
   test('names a client with many watchers', async () => {
     const body = JSON.stringify({ create_request: { key: btoa('watched') } }).repeat(300);
     const stream = await fetch(`http://${leader.endpoint}/v3/watch`, { method: 'POST', body });
+    await open('members');
     await expectText('#clients', '300 watchers');
     await stream.body.cancel();
   });
@@ -271,19 +303,18 @@ describe('the console', () => {
       const { ID } = await post<{ ID: string }>('/v3/lease/grant', { TTL });
       for (const name of ['a', 'b']) await post('/v3/kv/put', { key: btoa(`workers/${TTL}/${name}`), lease: ID });
     }
-    // An open explanation would query the dead member, which the browser logs as an error.
-    await search('');
+    await open('events');
     leader.signal('SIGKILL');
     await expectText('#summary', '2 of 3 members responding');
     await expect.poll(() => page.locator('#events').textContent()).toMatch(/the connection to (it|n\d) was lost/);
     const next = await cluster.leader();
     await expectText('#summary', `${next.name} is the leader`);
-    await expectText('#members', 'unreachable');
   });
 
   test('shows a problem on the card of the member that has it', async () => {
+    await open('members');
     await expectText(
-      '#members li:has(.unreachable)',
+      '#members li:has(.badge.error)',
       `${leader.name} is unreachable: ${follower.name} receives nothing`,
     );
   });
@@ -300,6 +331,7 @@ describe('the console', () => {
     await follower.stop('SIGKILL');
     await expectText('#error-banner', `${follower.name} is not responding. Showing data from n`);
     await expectText('#summary', '2 of 3 members responding');
+    await open('leases');
     await expectText('#leases', 'workers/7200/a');
     await search('invoice');
     await expectText('#why', 'is not responding');
@@ -311,7 +343,9 @@ describe('the console', () => {
   });
 
   test('with authentication, asks for a login, and shows the locks and jobs of a user without a prefix', async () => {
-    for (const name of ['root', 'app', 'both']) await post('/v3/auth/user/add', { name, password: `${name}-secret` });
+    for (const name of ['root', 'app', 'both', 'none']) {
+      await post('/v3/auth/user/add', { name, password: `${name}-secret` });
+    }
     await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
     await post('/v3/auth/role/add', { name: 'app' });
     await post('/v3/auth/role/grant', { name: 'app', perm: { key: btoa('app/'), range_end: btoa('app0') } });
@@ -323,19 +357,21 @@ describe('the console', () => {
     for (const role of ['app', 'ops']) await post('/v3/auth/user/grant', { user: 'both', role });
     await using app = new Client({ endpoints: cluster.endpoints, namespace: 'app/' });
     await app.once('own', { occurrence: 'x' }, () => {});
+    await open('leases');
     await post('/v3/auth/enable', {});
     await page.locator('#sign-in').waitFor();
     await signIn('app', 'wrong');
-    await expectText('#sign-in-error', 'authentication failed');
+    await expectText('#sign-in-error', 'The name or the password is wrong.');
     await signIn('app', 'app-secret');
     await expectText('#user', 'app, in the namespace app/');
     expect(await focusedId()).toBe('view');
     await expectText('#leases', 'mine');
     expect(await page.locator('#leases').textContent()).not.toMatch(/workers\/|app\/mine/);
+    await open('');
     await expectNames('jobs', ['own']);
     await expectNames('locks', ['app/twice', 'mine']);
-    await expectText('#events-note', 'only to root');
-    expect(await page.locator('#why').textContent()).toBe('');
+    await open('events');
+    await expectText('.title', 'Only root may read');
     for (const [typed, text] of [
       ['mine', 'mine/a4'],
       ['app/twice', 'app/twice/a4'],
@@ -354,13 +390,17 @@ describe('the console', () => {
     await signIn('both', 'both-secret');
     await expectNames('locks', ['app/app/twice', 'app/mine']);
     await search('invoice');
-    await expectText('#why-note', 'Your user may not read this. You may read the names that begin with app/ or ops/.');
+    await expectText('.failure', 'Your user may not read this. You may read the names that begin with app/ or ops/.');
+    await page.locator('#sign-out').click();
+    await signIn('none', 'none-secret');
+    await expectText('#view', 'Your user may not read any keys');
+    await open('leases');
+    await expectText('.failure', 'Your user may not read any keys');
     await page.locator('#sign-out').click();
     await signIn('root', 'root-secret');
     await page.locator('#view').waitFor();
     await search('invoice');
     await expectText('#why', 'active');
-    await expectText('#leases', 'workers/7200/a');
     expect(await page.evaluate('JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])')).toBe(
       '[0,0,""]',
     );
@@ -368,20 +408,24 @@ describe('the console', () => {
 
   test('signing out leaves nothing of the user on the page, even if a response arrives later', async () => {
     await using root = new Client({ endpoints: cluster.endpoints, auth: { user: 'root', password: 'root-secret' } });
-    await root.put('secret/brief', '', { ttl: '3s' });
     await root.lock('secret/held\u202e', { ttl: '5s' });
+    await rootPost('/v1/lease/freeze', { for_ms: 600_000 });
     await listLocks('secret/');
-    await search('secret/held\u202e');
-    for (const part of ['#locks', '#leases', '#why']) await expectText(part, 'secret/held\\u202e');
-    await expectText('#events', 'secret/brief');
-    const route = await new Promise((resolve) => page.route('**/v1/lease/soonest', resolve, { times: 1 }));
+    await expectText('#locks', 'secret/held\\u202e');
+    await page.locator('#locks a').click();
+    for (const part of ['h1', '#why']) await expectText(part, 'secret/held\\u202e');
+    await expectText('#notices', 'frozen');
+    const route = await new Promise((resolve) => page.route('**/v1/cluster/look', resolve, { times: 1 }));
+    const response = await route.fetch();
+    await page.locator('#pause').click();
     await page.locator('#sign-out').click();
-    await route.continue();
-    await (await route.request().response()).finished();
+    await route.fulfill({ response });
     await page.waitForTimeout(500);
-    expect(await page.content()).not.toMatch(/secret\/|workers\/|invoice/);
-    expect(await page.locator('#view input').evaluateAll((all) => all.map(({ value }) => value))).toEqual(['', '', '']);
-    expect(await page.locator('#sign-in').isVisible()).toBe(true);
+    expect(`${await page.content()} ${page.url()}`).not.toMatch(/secret\/|workers\/|invoice|frozen/);
+    await rootPost('/v1/lease/freeze', {});
+    await signIn('root', 'root-secret');
+    await expectNames('locks', ['app/app/twice', 'app/mine', 'invoice', 'secret/held\\u202e']);
+    expect(await page.locator('#pause').getAttribute('aria-pressed')).toBe('false');
   });
 
   test('finds a lock by the beginning of its name if there are too many keys to search all', async () => {
@@ -392,9 +436,17 @@ describe('the console', () => {
         .then((t) => Array.from({ length: 100 }, (_, n) => t.put(`bulk/${batch}/${n}`, '')))
         .commit();
     for (let from = 0; from < 510; from += 30) await Promise.all(Array.from({ length: 30 }, (_, n) => fill(from + n)));
-    await signIn('root', 'root-secret');
-    await expectText('#locks-note', 'too many keys to search all');
+    await expectText('.hint', 'Only the first 50\u202f000 keys were searched');
     await listLocks('inv');
     await expectNames('locks', ['invoice']);
+    await list('jobs', 'shop/inv');
+    await expectNames('jobs', ['shop/invoices']);
+  }, 120_000);
+
+  test('"Sign out" disappears when authentication is disabled', async () => {
+    await page.locator('#sign-out').waitFor();
+    await rootPost('/v3/auth/disable', {});
+    await page.locator('#sign-out').waitFor({ state: 'hidden' });
+    await expectText('#summary', '3 of 3 members responding');
   });
 });

@@ -1,8 +1,8 @@
 /** Tests how the console derives events and rates from the members' logs and counters. */
 import { expect, test } from 'vitest';
 import type { ClusterStatus, Report } from '../../../src/tools/console/api.ts';
-import { mergeEvents } from '../../../src/tools/console/events.ts';
-import { LeaseEnds } from '../../../src/tools/console/lease-ends.ts';
+import { groupEvents, mergeEvents } from '../../../src/tools/console/events.ts';
+import { findSuspects, Losses } from '../../../src/tools/console/losses.ts';
 import { RateHistory } from '../../../src/tools/console/rates.ts';
 
 const status = (reports: Readonly<Record<string, Report | undefined>>): ClusterStatus => ({
@@ -96,7 +96,7 @@ test('merges repeated warnings', () => {
     1: { lines: [late, slow(1_000, '400ms'), slow(60_000, '350ms')] },
     2: { lines: [slow(2_000_000, '500ms')] },
   };
-  expect(mergeEvents(status(reports), [])).toEqual([
+  expect(mergeEvents(status(reports), [])).toMatchObject([
     { atMs: 2_000_000, level: 'warn', text: 'n2 took 500ms for a Put request.', details: '' },
     { atMs: 60_000, level: 'warn', text: 'n1 took 350ms for a Put request.', details: 'Logged 2 times.' },
     { atMs: 500, level: 'warn', text: 'n1 took 124 ms to apply requests.', details: '' },
@@ -144,47 +144,82 @@ test('backfills rates from the samples taken before the page was opened', () => 
 });
 
 const expiry = (id: number, key: string, atMs = 0) =>
-  ({ id: String(id), cause: 'expired', atMs, ttlMs: 5_000, keys: [key], keyCount: 1 }) as const;
+  ({ id: String(id), isExpired: true, atMs, ttlMs: 5_000, keys: [key], keyCount: 1 }) as const;
+const heldBy = (key: string, identity: object) => new Map([[key, { role: 'holder', identity }]]);
 
-test('an expiry that the log, the lease table and a counter all report is one event', () => {
+test('an expiry that both the log and the list of leases report is one event', () => {
   const fields = { lease: '255', ttlMs: 5_000, key: 'pay/ff', keys: 1, renewedBy: 'h:1', client: 'paused' };
   const logged = status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } });
-  const ends = new LeaseEnds();
-  ends.addCounted(1, 0);
-  ends.add(expiry(255, 'pay/ff'), 1_000);
-  for (const nowMs of [2_000, 9_000]) {
-    ends.addLogged(logged, nowMs);
-    ends.addCounted(0, nowMs);
-  }
-  expect(mergeEvents(logged, ends.events)).toMatchObject([
+  const losses = new Losses();
+  losses.add({ ...expiry(255, 'pay/ff'), roles: heldBy('pay/ff', { host: 'h', pid: 1 }) });
+  for (const _ of [1, 2]) losses.addLogged(logged);
+  expect(mergeEvents(logged, losses.events)).toMatchObject([
     {
       level: 'warn',
-      text: 'A holder or waiter of the lock pay lost its lease.',
+      text: 'h pid 1 lost the lock pay.',
       details: 'The lease ff was not renewed for 5 s. The client at h:1 was paused.',
+      href: '#/lock?name=pay',
     },
   ]);
 });
 
 test("an expiry after a change of leader is not put down to the client's state", () => {
   const fields = { lease: '255', key: 'pay/ff', keys: 1, client: 'connection closed', meanwhile: 'the leader changed' };
-  const ends = new LeaseEnds();
-  ends.addLogged(status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } }), 0);
-  expect(ends.events[0].details).toMatch(/had been renewing it when the leader changed/);
+  const losses = new Losses();
+  losses.addLogged(status({ 1: { lines: [line(90_000, 'a previously renewed lease expired', fields)] } }));
+  expect(losses.events[0].details).toMatch(/had been renewing it when the leader changed/);
 });
 
-test('expiries that the page cannot name are summed in one event, which is no warning', () => {
-  const ends = new LeaseEnds();
-  for (const [second, count] of [1, 2, 0, 0, 0, 0, 0].entries()) ends.addCounted(count, second * 1_000);
-  expect(ends.events).toMatchObject([{ level: 'info', text: expect.stringMatching(/^3 other leases expired since /) }]);
+test('planned expiries, and those of leases without keys, are no events and displace no lost lock', () => {
+  const losses = new Losses();
+  losses.add(expiry(255, 'pay/ff'));
+  for (let id = 1; id < 100; id++) losses.add(expiry(id, 'cache', id));
+  losses.addLogged(
+    status({ 1: { lines: [line(200, 'a previously renewed lease expired', { lease: '7', keys: 0 })] } }),
+  );
+  expect(losses.events).toMatchObject([{ text: 'A client lost its hold on, or wait for, pay.' }]);
 });
 
-test('planned expiries neither repeat nor displace a lost lock', () => {
-  const ends = new LeaseEnds();
-  ends.add(expiry(255, 'pay/ff'), 0);
-  for (let id = 1; id < 100; id++) ends.add(expiry(id, 'cache', id), id);
-  expect(ends.events).toMatchObject([
-    { level: 'warn', text: expect.stringContaining('the lock pay') },
-    { level: 'info', text: 'The key cache expired after its TTL of 5 s.' },
+test('the leases of one process that expire together are one entry, apart from those of another', () => {
+  const losses = new Losses();
+  const lose = (id: number, key: string, pid: number, atMs: number, keyCount = 1) =>
+    losses.add({ ...expiry(id, key, atMs), keyCount, roles: heldBy(key, { host: 'h', pid }) });
+  lose(0xa1, 'partitions:tenants/64/7/a1', 1, 1_000, 33);
+  lose(0xa2, 'pay/a2', 2, 2_000);
+  lose(0xa3, 'shop/once:a%2Fb/a3', 1, 4_000);
+  lose(0xa4, 'later/a4', 1, 60_000);
+  expect(groupEvents(losses.events).map((group) => [group, ...group.related].map(({ text }) => text))).toEqual([
+    ['h pid 1 lost the lock later.'],
+    ['h pid 2 lost the lock pay.'],
+    ['h pid 1 lost its 32 partitions in the group tenants.', 'h pid 1 lost its run of the job shop/a/b.'],
+  ]);
+});
+
+test('the death of a leader and its consequences are one entry', () => {
+  const lines = [
+    line(1_000, 'lost leader', { leader: '1', why: 'the connection to it was lost' }, 'warn'),
+    line(1_200, 'elected leader', { leader: '2', term: 4, after: '1' }),
+    line(3_000, 'a member is not connected', { problem: 'unreachable', member: '1' }),
+    line(4_000, 'unlock', { user: 'root', address: 'h:1', lock: 'a' }),
+  ];
+  const groups = groupEvents(mergeEvents(status({ 1: undefined, 2: { lines } }), []));
+  expect(groups.map(({ text, related }) => [text, related.length])).toEqual([
+    ['Audit: unlock, by root at h.', 0],
+    ['n2 lost the leader n1: the connection to it was lost.', 2],
+  ]);
+});
+
+test('only keys of locks that have left the list are looked up', () => {
+  const lease = (id: number, ttl_ms: number, ...keys: string[]) => ({
+    id: String(id),
+    ttl_ms: String(ttl_ms),
+    granted_ttl_ms: '9000',
+    keys: keys.map((key) => btoa(key)),
+  });
+  const before = { leases: [lease(0xa1, 8_000, 'a/a1', 'b/a1'), lease(0xa2, 100, 'c/a2'), lease(0xa3, 100, 'cache')] };
+  expect(findSuspects(before, { leases: [lease(0xa1, 7_000, 'b/a1')] })).toMatchObject([
+    { keys: ['a/a1'], isListed: true, isDue: false },
+    { keys: ['c/a2'], isListed: false, isDue: true },
   ]);
 });
 
@@ -192,21 +227,6 @@ test('each replacement of a member is an event, although its name stays', () => 
   const lines = ['4', '5'].map((member, index) => line(60_000 * index, 'added a member', { member }));
   const members = [{ id: '1', name: 'n1', report: { lines } }, ...['4', '5'].map((id) => ({ id, name: 'n3' }))];
   expect(mergeEvents({ header: { member_id: '1' }, members }, [])).toHaveLength(2);
-});
-
-const lost = { host: 'h', pid: 1, lost: true };
-
-test.each([
-  ['revoked', 'data', undefined, [['info', 'revoked', 'A client revoked the lease of the key data.']]],
-  [undefined, 'data', undefined, [['info', undefined, 'The lease of the key data ended.']]],
-  ['revoked', 'pay/ff', {}, [['info', undefined, 'The lease of the lock pay ended.']]],
-  ['deleted', 'pay/ff', lost, [['warn', undefined, 'h pid 1 lost the lock pay.']]],
-  ['deleted', 'once:report/ff', {}, []],
-  ['expired', 'shop/once:a%2Fb/ff', {}, [['warn', 'expired', 'A holder lost the lock of the job shop/a/b.']]],
-])('a lease that ends as %s with the key %s and the value %j gets only a known cause', (cause, key, identity, all) => {
-  const ends = new LeaseEnds();
-  ends.add({ ...expiry(255, key), cause, roles: new Map(identity && [[key, { role: 'holder', identity }]]) }, 0);
-  expect(ends.events.map((event) => [event.level, event.cause, event.text])).toEqual(all);
 });
 
 test('each audit line is an event that names who did what', () => {

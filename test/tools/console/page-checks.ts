@@ -13,6 +13,16 @@ export function expectPageText(page: Page, selector: string, text: string): Prom
     .toContain(text);
 }
 
+/** Opens a view, such as `locks?filter=a`, without loading the page again. */
+export async function openView(page: Page, view: string): Promise<void> {
+  await page.evaluate((hash) => location.assign(hash), `#/${view}`);
+}
+
+export async function explain(page: Page, name: string): Promise<void> {
+  await page.locator('#why-name').fill(name);
+  await page.locator('#why-name').press('Enter');
+}
+
 /** Checks for overflow and saves a screenshot in `.cache/console`, in both themes and widths. */
 export async function checkLayouts(page: Page, name: string): Promise<void> {
   const size = page.viewportSize();
@@ -20,7 +30,7 @@ export async function checkLayouts(page: Page, name: string): Promise<void> {
     for (const width of [1280, 390]) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 844 });
-      expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
+      expect(await page.evaluate('document.documentElement.scrollWidth'), name).toBeLessThanOrEqual(width);
       await page.screenshot({
         path: join(screenshots, `${name}-${colorScheme}-${width}.png`),
         fullPage: true,
@@ -28,5 +38,6 @@ export async function checkLayouts(page: Page, name: string): Promise<void> {
       });
     }
   }
+  await page.emulateMedia({ colorScheme: 'light' });
   await page.setViewportSize(size);
 }

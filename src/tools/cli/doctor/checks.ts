@@ -3,7 +3,7 @@
 import { isSupportedPeerRelease, release as ownRelease } from '../../../base/release.ts';
 import { suggest } from '../../../base/shell.ts';
 import type { Messages } from '../../../client/wire/codec.ts';
-import { describeClients, describeProblems } from '../../diagnosis/health.ts';
+import { describeClients, describeProblems, problemRemedies } from '../../diagnosis/health.ts';
 import { escapeGo, formatDuration } from '../output/go-format.ts';
 import type { ParsedMetrics } from './metrics.ts';
 
@@ -359,12 +359,6 @@ function checkMetric(
 /** A member with its health report, which only leasehold provides. */
 type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
 
-const remedies = {
-  disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
-  'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
-  'free space': 'free disk space or memory on that member, which then recovers by itself: docs/OPERATING.md#space',
-  pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
-};
 const clientsShown = 3;
 
 /**
@@ -373,7 +367,7 @@ const clientsShown = 3;
  */
 export function healthFindings(members: readonly Member[]): readonly Finding[] {
   const problems = describeProblems(members);
-  const found = Object.entries(remedies).flatMap(([check, fix]) => {
+  const found = Object.entries(problemRemedies).flatMap(([check, fix]) => {
     const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
     return texts.length === 0 ? [] : [{ check, ok: false, says: escapeGo(texts.join('; ')), fix }];
   });

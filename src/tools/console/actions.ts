@@ -1,0 +1,174 @@
+/** What a user can do on the page: each action's confirmation, its command of `leasectl`, and its result. */
+import { formatCommand, type Suggestion, shellWord } from '../../base/shell.ts';
+import { LeaseError } from '../../client/errors.ts';
+import { formatParticipant } from '../../client/listing/format.ts';
+import { encodeIdentity, formatIdentity } from '../../client/listing/identity.ts';
+import { activePause } from '../../client/listing/job-status.ts';
+import { parseTimeMs } from '../../client/listing/jobs.ts';
+import type { LockParticipant, LockQueue } from '../../client/listing/queues.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
+import { Cleanup } from '../../client/lock/cleanup.ts';
+import { JobControl } from '../../client/once/control.ts';
+import { administrative } from '../../proto/administrative.ts';
+import { mayBeData } from '../../proto/lock-key.ts';
+import { connectionFlags } from './api.ts';
+import { capitalize, formatDelay, formatError, formatOccurrence, formatUser, withLocalOccurrence } from './format.ts';
+import { libraryCore } from './library.ts';
+import { commandName, currentScope, isDenial, shownName } from './scope.ts';
+import type { Job } from './survey.ts';
+
+/** What the user has entered in the confirmation. */
+export interface Input {
+  /** Of a pause, as `--for` takes it. */
+  readonly length: string;
+  readonly why: string;
+  readonly force: boolean;
+}
+
+export interface Action {
+  /** Of the button that opens the confirmation, and of the one in it. */
+  readonly label: string;
+  readonly question: string;
+  readonly effect: string;
+  readonly isDestructive?: boolean;
+  readonly fields?: readonly (keyof Input)[];
+  /** Shown while `perform` is pending. */
+  readonly progress?: string;
+  command(input: Input): string;
+  /** Resolves to a sentence about the result. */
+  perform(input: Input, signal: AbortSignal): Promise<string>;
+}
+
+type Flags = Readonly<Record<string, string | boolean | undefined>>;
+
+/** A complete command. Flags with the value `true` are switches, and those without a value are left out. */
+export function leasectl(command: string, target: Suggestion = {}, flags: Flags = {}): string {
+  const given = Object.entries(flags).flatMap(([flag, value]) =>
+    value ? [value === true ? `--${flag}` : `--${flag}=${shellWord(value)}`] : [],
+  );
+  return formatCommand([command, ...given].join(' '), { ...target, connection: connectionFlags() });
+}
+
+/** Stands for this page in the records of unlocks and pauses. */
+function caller(): string {
+  const { user } = currentScope();
+  return user === '' ? 'a user of the console' : `${formatUser(user)} in the console`;
+}
+
+export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: LockParticipant): Action {
+  const { key, token, lease, host, pid, label, slot } = holder;
+  const [who, next] = [formatParticipant(holder), lock.waiters[0]];
+  const effects = [
+    `Only the acquisition with the token ${token} ends. If it has already ended, nothing happens.`,
+    next === undefined
+      ? 'The lock can be acquired at once, possibly before this holder has stopped its work.'
+      : `${formatParticipant(next)} is next, and may get the lock before this holder has stopped its work.`,
+    host === undefined && label === undefined && "etcd's clients do not notice that their lock has ended.",
+    mayBeData(decodeUtf8(key), lease) && `Its key ${decodeUtf8(key)} is not named after its lease, and may be data.`,
+  ];
+  return {
+    label: 'End holder',
+    question: `End the hold of ${who} on ${shownName(lock.name)}?`,
+    effect: effects.filter(Boolean).join(' '),
+    isDestructive: true,
+    command: () => leasectl('unlock', { token, name: commandName(lock.name) }),
+    async perform() {
+      // The value of an election's key or of another client's lock is not ours to change.
+      const lastValue =
+        host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller() });
+      const hasEnded = await new Cleanup(libraryCore('')).delete({ key, token, lastValue }, {}, administrative);
+      return hasEnded
+        ? `The hold of ${who} with the token ${token} has ended.`
+        : `The hold with the token ${token} had already ended. Nothing was changed.`;
+    },
+  };
+}
+
+/** The actions that the job's state allows. */
+export function jobActions(job: Job, nowMs: number): readonly Action[] {
+  const isPaused = activePause(job.pauses, nowMs) !== undefined;
+  return [endRun(job), runJob(job), isPaused ? resumeJob(job) : pauseJob(job)].filter((each) => each !== undefined);
+}
+
+/** Returns undefined unless the job's lock is held. */
+export function endRun({ fullName, lock }: Job): Action | undefined {
+  const holder = lock?.holders[0];
+  if (lock === undefined || holder === undefined) return undefined;
+  return {
+    ...endHolder(lock, holder),
+    label: 'End run',
+    question: `End the run of ${shownName(fullName)} on ${formatParticipant(holder)}?`,
+    effect: `Only the run with the token ${holder.token} ends, and counts as lost. Its signal aborts, and another instance can start the next run at once. If the code ignores the signal, it goes on, and its instance starts no further run of this job until you restart it.`,
+  };
+}
+
+/** Returns undefined unless the job has a schedule whose instances take requests. */
+export function runJob(job: Job): Action | undefined {
+  if (job.schedule?.attempts === undefined) return undefined;
+  const missed = job.status === 'missed' ? new Date(job.schedule.missed?.toMs ?? 0).toISOString() : undefined;
+  const at = job.status === 'failed' && parseTimeMs(job.failed ?? '') !== undefined ? job.failed : missed;
+  const time =
+    at === undefined
+      ? 'its latest time'
+      : `${formatOccurrence(at)}, the time that ${at === missed ? 'was missed' : 'has failed'}`;
+  return {
+    label: at === missed ? 'Run now' : 'Run again',
+    question: `Run ${shownName(job.fullName)} now?`,
+    effect: `One of its instances makes one attempt for ${time}, after any run in progress, and even during a pause.`,
+    fields: ['force'],
+    progress: 'Waiting for the result. Closing this withdraws the request, but a run that has started goes on.',
+    command: ({ force }) => jobCommand('job run', job, { at, force }),
+    async perform({ force }, signal) {
+      const { occurrence, duration, ...where } = await control(job).run({ at, force, signal });
+      const details = duration === undefined ? '' : ` on ${formatIdentity(where)}, in ${formatDelay(duration)}`;
+      return `The run for ${formatOccurrence(occurrence)} has succeeded${details}.`;
+    },
+  };
+}
+
+function pauseJob(job: Job): Action {
+  return {
+    label: 'Pause',
+    question: `Pause ${shownName(job.fullName)}?`,
+    effect:
+      'No further run starts, on any host. A run in progress goes on. The times within the pause are not made up.',
+    fields: ['length', 'why'],
+    command: ({ length, why }) => jobCommand('job pause', job, { for: length, why }),
+    async perform({ length, why }, signal) {
+      await control(job).pause({
+        for: (length || undefined) as `${number}h` | undefined,
+        why: why || undefined,
+        signal,
+      });
+      return `${shownName(job.fullName)} is paused ${length === '' ? 'until it is resumed' : `for ${length}`}.`;
+    },
+  };
+}
+
+function resumeJob(job: Job): Action {
+  return {
+    label: 'Resume',
+    question: `Resume ${shownName(job.fullName)}?`,
+    effect: 'It runs again at its next time. The times within the pause are not made up.',
+    command: () => jobCommand('job resume', job),
+    async perform(_input, signal) {
+      return `${shownName(job.fullName)} ${(await control(job).resume({ signal })) ? 'is resumed' : 'was not paused'}.`;
+    },
+  };
+}
+
+function control({ namespace, name }: Job): JobControl {
+  return new JobControl(libraryCore(namespace), name, caller());
+}
+
+export function jobCommand(command: string, { namespace, name }: Job, flags: Flags = {}): string {
+  return leasectl(command, { namespace: commandName(namespace) === '' ? undefined : namespace, name }, flags);
+}
+
+/** Words the error of `perform`, with its times in the page's zone. */
+export function describeRefusal(error: unknown): string {
+  if (isDenial(error)) return 'Your user may not do this, because it may not write these keys. Nothing was changed.';
+  const text = capitalize(withLocalOccurrence(formatError(error))).replace(/use force$/, 'select the option above');
+  const isInDoubt = error instanceof LeaseError && error.code === 'unavailable' && error.mayHaveApplied;
+  return `${text}.${isInDoubt ? ' It is not known whether the action has taken effect.' : ''}`;
+}

@@ -1,0 +1,214 @@
+/** Polls a member every second, leaves one that cannot serve, and keeps track of who is signed in. */
+import { withdrawnText } from '../../client/errors.ts';
+import { ApiError, type ClusterStatus, fetchMembers, fetchStatus, isSignedIn, signIn, signOut } from './api.ts';
+import { assessCluster, describeDisconnection, findLeader, type Notice, noneReady, withdrawn } from './availability.ts';
+import {
+  type Check,
+  currentOrigin,
+  failBack,
+  failOver,
+  isBehindCommand,
+  passes,
+  recordClientUrls,
+} from './failover.ts';
+import { formatError, memberName } from './format.ts';
+import { RateHistory } from './rates.ts';
+import { redraw } from './redraw.ts';
+import { changeRoute } from './route.ts';
+import { recordScope } from './scope.ts';
+
+const pollIntervalMs = 1_000;
+const noQuorumText = 'No member can check the password, because signing in needs a quorum.';
+
+export interface MemberLink {
+  readonly name: string;
+  readonly url: string;
+}
+
+interface State {
+  /** The last response for this user. */
+  status: ClusterStatus | undefined;
+  polledAtMs: number;
+  /** Whether the last poll succeeded. */
+  isConnected: boolean;
+  /** What keeps the cluster from serving, or the page from reaching it. */
+  notice: Notice | undefined;
+  /** Says which member the page uses, and why. */
+  banner: { readonly text: string; readonly links?: readonly MemberLink[] } | undefined;
+  /** `wanted`: a user whom a certificate identifies has asked for the form. */
+  form: 'none' | 'required' | 'wanted';
+  signInError: string;
+  isPaused: boolean;
+  /** Changes with the user or their permissions. The views then discard all that they have read. */
+  session: number;
+  /** Changes when the data should be read again at once. */
+  version: number;
+}
+
+const state: State = {
+  status: undefined,
+  polledAtMs: 0,
+  isConnected: false,
+  notice: undefined,
+  banner: undefined,
+  form: 'none',
+  signInError: '',
+  isPaused: false,
+  session: 0,
+  version: 0,
+};
+export const connection: Readonly<State> = state;
+export const rateHistory = new RateHistory();
+
+let leaderlessPolls = 0;
+/** The name of the member that served the page, and the other members that have an HTTP URL. */
+let ownName = 'This member';
+let others: readonly MemberLink[] = [];
+let ownMemberId: string | undefined;
+/** Why the page last left the member that served it. */
+let failoverReason = '';
+
+function update(change: Partial<State>): void {
+  Object.assign(state, change);
+  redraw();
+}
+
+export async function pollForever(): Promise<never> {
+  for (;;) {
+    if (!state.isPaused && !document.hidden) await poll();
+    await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
+  }
+}
+
+async function poll(): Promise<void> {
+  // A response that arrives after a change of user must not be shown to the next one.
+  const { session } = state;
+  void failBack();
+  try {
+    const status = await fetchStatus({ history: state.polledAtMs === 0 });
+    if (session !== state.session) return;
+    recordMembers(status);
+    if (state.form === 'wanted') return await awaitSignIn();
+    leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
+    const [notice, previous] = [assessCluster(status, leaderlessPolls), currentOrigin()];
+    // This member may be cut off from a working majority.
+    if (notice?.severity === 'outage') await leaveMember('has no quorum', 'readyz');
+    if (currentOrigin() === previous && session === state.session) recordStatus(status, notice);
+  } catch (error) {
+    if (session !== state.session) return;
+    await (error instanceof ApiError && error.needsSignIn ? awaitSignIn() : recordFailure(error));
+  }
+}
+
+function recordStatus(status: ClusterStatus, notice: Notice | undefined): void {
+  if (recordScope(status)) state.session++;
+  // Authentication has been disabled.
+  if (isSignedIn() && !status.user) signOut();
+  rateHistory.add(status, performance.now());
+  const banner = describeFailover('Showing data from');
+  update({ status, polledAtMs: Date.now(), isConnected: true, notice, banner, form: 'none', signInError: '' });
+}
+
+async function recordFailure(error: unknown): Promise<void> {
+  if (error instanceof ApiError && error.status === 403) {
+    // Every member refuses this user, so the page offers no other.
+    forgetUser();
+    const isWithdrawn = error.message.includes(withdrawnText);
+    return update(isWithdrawn ? { notice: withdrawn } : { banner: { text: `Access is refused: ${error.message}.` } });
+  }
+  const isUnreachable = error instanceof ApiError && error.isUnreachable;
+  if (isUnreachable && isBehindCommand()) {
+    return update({ isConnected: false, banner: undefined, notice: describeDisconnection(error.message) });
+  }
+  const problem = isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`;
+  update({ isConnected: false, banner: { text: `${ownName} ${problem}.`, links: isBehindCommand() ? [] : others } });
+  if (!isUnreachable) return update({ notice: undefined });
+  // Without a quorum no member is ready, but a survivor can still report on the cluster.
+  for (const check of ['readyz', 'livez'] as const) if (await leaveMember('is not responding', check)) return;
+  update({ notice: describeDisconnection() });
+}
+
+/** Shows the form, and finds a member that can check a password. It uses only requests that need no user. */
+async function awaitSignIn(): Promise<void> {
+  if (isSignedIn()) state.signInError = 'You are signed out: the token is no longer valid.';
+  if (isSignedIn() || state.form === 'none') showForm('required');
+  if (currentOrigin() === '') await fetchMembers().then(recordMembers, () => {});
+  const isReady = (await passes('readyz')) || (await leaveMember('is not ready', 'readyz'));
+  if (state.form === 'none') return;
+  if (isReady && state.signInError === noQuorumText) state.signInError = '';
+  update({ notice: isReady ? undefined : noneReady, banner: describeFailover('Signing in at') });
+}
+
+function showForm(form: State['form']): void {
+  signOut();
+  forgetUser();
+  update({ form });
+}
+
+function forgetUser(): void {
+  recordScope({});
+  const session = state.session + 1;
+  update({ status: undefined, isConnected: false, notice: undefined, banner: undefined, isPaused: false, session });
+}
+
+export async function submitPassword(name: string, password: string): Promise<void> {
+  // Without a quorum, the request fails only after seconds. It is still sent: members can be unready with one.
+  update({ signInError: state.notice === noneReady ? noQuorumText : '' });
+  try {
+    await signIn(name, password);
+  } catch (error) {
+    if (error instanceof ApiError && error.isUnavailable) return update({ signInError: noQuorumText });
+    const isWrong = formatError(error).includes('authentication failed');
+    return update({ signInError: isWrong ? 'The name or the password is wrong.' : formatError(error) });
+  }
+  // A poll that began without the token must not sign the user out.
+  update({ session: state.session + 1, form: 'required' });
+  await poll();
+}
+
+/** The address may name the user's locks, so it is cleared too. */
+export function leave(): void {
+  showForm('required');
+  changeRoute({ view: '', namespace: '', name: '', filter: '', page: '' });
+}
+
+export function toggleForm(): void {
+  state.signInError = '';
+  showForm(state.form === 'wanted' ? 'none' : 'wanted');
+}
+
+export function togglePause(): void {
+  update({ isPaused: !state.isPaused, version: state.version + 1 });
+}
+
+/** Call after an action. */
+export function readAgain(): void {
+  update({ isPaused: false, version: state.version + 1 });
+}
+
+function recordMembers({ header, members }: ClusterStatus): void {
+  recordClientUrls(members.flatMap(({ client_urls = [] }) => client_urls));
+  // Behind a proxy, the page's own origin may lead to a different member each time.
+  if (currentOrigin() === '') ownMemberId = header.member_id;
+  const own = members.find(({ id }) => id === ownMemberId);
+  ownName = own === undefined ? 'This member' : memberName(own);
+  others = members.flatMap((member) => {
+    const url = member.client_urls?.find((each) => /^https?:/.test(each));
+    return member === own || url === undefined ? [] : [{ name: memberName(member), url }];
+  });
+}
+
+/** Returns whether a member passed the check. That may be the same member again. */
+async function leaveMember(reason: string, check: Check): Promise<boolean> {
+  if (currentOrigin() === '') failoverReason = reason;
+  return await failOver(
+    others.map(({ url }) => url),
+    check,
+  );
+}
+
+/** Returns undefined unless the page uses another member. `use` says what for. */
+function describeFailover(use: string): State['banner'] {
+  const used = others.find(({ url }) => new URL(url).origin === currentOrigin());
+  return used && { text: `${ownName} ${failoverReason}. ${use} ${used.name}.` };
+}

@@ -1,0 +1,294 @@
+/** Answers "is anything wrong?": words each problem with its effect and its remedy. Performs no I/O. */
+import { formatParticipant } from '../../client/listing/format.ts';
+import { formatIdentity } from '../../client/listing/identity.ts';
+import { needsAttention } from '../../client/listing/job-status.ts';
+import { formatPartitions } from '../../client/listing/partitions.ts';
+import { type DescribedProblem, describeProblems, problemRemedies } from '../diagnosis/health.ts';
+import { endHolder, endRun, jobCommand, leasectl, runJob } from './actions.ts';
+import type { ClusterStatus } from './api.ts';
+import { findLeader, type Notice } from './availability.ts';
+import {
+  capitalize,
+  formatCount,
+  formatDuration,
+  formatList,
+  formatOccurrence,
+  formatQuantity,
+  formatTime,
+  memberName,
+} from './format.ts';
+import { href, type View } from './route.ts';
+import { shownName } from './scope.ts';
+import { type Group, type Job, type Lock, longHoldMs, type Survey } from './survey.ts';
+
+/** Further problems of the same kind share one notice. */
+const noticesPerKindMax = 3;
+const membersLink = { text: 'Open the members', href: href('members') };
+
+/** Every member reports the alarms of all members, in this format. */
+export const alarmPattern = /^memberID:(\d+) alarm:(\w+)/;
+
+export function findAlarms({ members }: ClusterStatus): readonly { readonly member: string; readonly kind: string }[] {
+  return [...new Set(members.flatMap(({ report }) => report?.errors ?? []))].flatMap((error) => {
+    const [, member, kind] = alarmPattern.exec(error) ?? [];
+    return member === undefined || kind === undefined ? [] : [{ member, kind }];
+  });
+}
+
+export function findProblems(status: ClusterStatus): readonly DescribedProblem<string>[] {
+  const hasLeader = findLeader(status) !== undefined;
+  return describeProblems(
+    status.members.map((member) => {
+      const { problems: all = [], longest_pause_ms = '0' } = member.report ?? {};
+      // A member that is cut off sends its clients to the others, but without a leader none of them can serve.
+      const problems = all.filter(({ kind }) => hasLeader || kind !== 'cut_off');
+      return {
+        id: member.id,
+        name: memberName(member),
+        report: { problems, longestPauseMs: BigInt(longest_pause_ms) },
+      };
+    }),
+  );
+}
+
+/** The problems of the cluster, apart from those of `assessCluster`. */
+export function clusterNotices(status: ClusterStatus): readonly Notice[] {
+  return [...alarmNotices(status), ...recoveryNotices(status), ...freezeNotices(status), ...healthNotices(status)];
+}
+
+function alarmNotices(status: ClusterStatus): readonly Notice[] {
+  return [...Map.groupBy(findAlarms(status), ({ kind }) => kind)].map(([kind, alarms]): Notice => {
+    const names = alarms.map(({ member }) =>
+      memberName(status.members.find(({ id }) => id === member) ?? { id: member }),
+    );
+    const common = { severity: 'error', cause: `The alarm ${kind} is raised for ${formatList(names)}.` } as const;
+    if (kind !== 'NOSPACE') {
+      return {
+        ...common,
+        title: "A member's data may be corrupt",
+        effect: 'Writes, and so new locks, can be refused while the alarm lasts.',
+        steps: [
+          "See that member's log, and docs/operate/troubleshooting.md. If the alarm outlasts its cause, disarm it:",
+        ],
+        command: leasectl('alarm disarm'),
+      };
+    }
+    return {
+      ...common,
+      title: 'The cluster is out of space',
+      effect:
+        'Puts and new locks are refused, except those of teams that have room left. Holders keep their locks, and reads and deletions work.',
+      steps: [
+        'If live data fills the quota, delete the keys that you no longer need, or restart the members with a larger --quota-backend-bytes.',
+        'If a member lacks disk space or memory, free some. The alarm clears by itself within a minute. This shows which it is:',
+      ],
+      command: leasectl('doctor'),
+      link: membersLink,
+    };
+  });
+}
+
+function recoveryNotices({ recovery }: ClusterStatus): readonly Notice[] {
+  const leftMs = Number(recovery?.locks_left_ms ?? 0);
+  if (leftMs === 0) return [];
+  return [
+    {
+      severity: 'error',
+      title: 'Locks wait after a recovery',
+      cause: `The wait lasts for another ${formatDuration(leftMs)}, because holders from before the recovery may still rely on their locks.`,
+      effect: 'Until then, no lock is granted, no job starts, and no partition is assigned.',
+      steps: ['Wait. Only if no holder from before the recovery is running, an operator can end the wait:'],
+      command: leasectl('recovery end'),
+    },
+  ];
+}
+
+export function frozenLeftMs({ members }: ClusterStatus): number {
+  return Math.max(0, ...members.map(({ report }) => Number(report?.frozen_left_ms ?? 0)));
+}
+
+function freezeNotices(status: ClusterStatus): readonly Notice[] {
+  if (frozenLeftMs(status) === 0) return [];
+  return [
+    {
+      severity: 'warning',
+      title: 'Lease expiry is frozen',
+      cause: `An operator has suspended it for another ${formatDuration(frozenLeftMs(status))}.`,
+      effect: 'Holders that fail are not replaced until then.',
+      steps: ['If the maintenance is over, an operator can end the freeze:'],
+      command: leasectl('lease thaw'),
+    },
+  ];
+}
+
+const healthTexts = {
+  disks: ['A member has a slow or hung disk', 'Writes may be slow, and the cluster tolerates one failure fewer.'],
+  'peer links': ['Members cannot reach each other well', 'Requests may be slow, and another failure may stop them.'],
+  'free space': ['A member is short of space', 'It sends its clients to the other members.'],
+} as const;
+
+/** A member that is down has its own notice, and a past pause needs none. */
+function healthNotices(status: ClusterStatus): readonly Notice[] {
+  const isUp = (id: string): boolean => status.members.some((each) => each.id === id && each.report !== undefined);
+  const problems = findLeader(status) === undefined ? [] : findProblems(status).filter(({ member }) => isUp(member));
+  return [...Map.groupBy(problems, ({ topic }) => topic)].flatMap(([topic, same]): Notice[] => {
+    if (topic === 'pauses') return [];
+    const [[title, effect], cause] = [healthTexts[topic], same.map(({ text }) => `${text}.`).join(' ')];
+    return [
+      { severity: 'warning', title, cause, effect, steps: [capitalize(problemRemedies[topic])], link: membersLink },
+    ];
+  });
+}
+
+/** The problems of the applications. */
+export function workNotices({ locks, jobs, groups, nowMs }: Survey): readonly Notice[] {
+  const longHeld = locks.filter(isHeldLong).sort((a, b) => (b.held?.heldMs ?? 0) - (a.held?.heldMs ?? 0));
+  return [
+    ...summarize(jobs.filter(isTroubledJob), (job) => jobNotice(job, nowMs), 'jobs', 'overdue, missed, failed or slow'),
+    ...summarize(groups.filter(isTroubledGroup), groupNotice, 'partitions', 'not fully served'),
+    ...summarize(longHeld, longHoldNotice, 'locks', 'held for long while others wait'),
+  ];
+}
+
+export const isHeldLong = ({ held }: Lock): boolean => (held?.heldMs ?? 0) >= longHoldMs;
+export const isTroubledJob = ({ status, isRunningLong }: Job): boolean => needsAttention(status) || isRunningLong;
+export const isTroubledGroup = ({ stillUnowned, failing, instances }: Group): boolean =>
+  stillUnowned.length + failing.length > 0 || instances.some(({ status }) => status === 'avoided');
+
+function summarize<Item>(
+  items: readonly Item[],
+  toNotice: (item: Item) => Notice,
+  view: View,
+  state: string,
+): Notice[] {
+  if (items.length <= noticesPerKindMax) return items.map(toNotice);
+  const shown = items.slice(0, noticesPerKindMax - 1).map(toNotice);
+  const noun = view === 'partitions' ? 'groups' : view;
+  const rest: Notice = {
+    severity: (shown[0] as Notice).severity,
+    title: `More ${noun} are ${state}`,
+    cause: `There are ${formatCount(items.length)} in all. They come first in the list.`,
+    link: { text: `Open the ${view}`, href: href(view) },
+  };
+  return [...shown, rest];
+}
+
+function jobNotice(job: Job, nowMs: number): Notice {
+  const isHeldUp = job.lock !== undefined && (job.isRunningLong || job.status === 'overdue');
+  const describe = isHeldUp ? describeLongRun : job.status === 'overdue' ? describeOverdue : describeFailedTime;
+  const { title, ...rest } = describe(job, nowMs);
+  const link = { text: 'Open the job', href: href('job', job) };
+  return { ...rest, title: `The job ${shownName(job.fullName)} ${title}`, link };
+}
+
+function describeLongRun(job: Job, nowMs: number): Notice {
+  const { status, schedule, runs, lock } = job;
+  const [holder, end, isOverdue] = [lock?.holders[0], endRun(job), status === 'overdue'];
+  const length = runs[0]?.result === 'running' ? ` after ${formatDuration(nowMs - runs[0].startedAt)}` : '';
+  const due = isOverdue ? ` The next one was due at ${formatTime(schedule?.nextMs ?? 0)}.` : '';
+  return {
+    severity: isOverdue ? 'error' : 'warning',
+    title: isOverdue ? 'is overdue' : 'is running for long',
+    cause: `The run on ${holder && formatParticipant(holder)} has not ended${length}.${due}`,
+    effect: 'No other run starts until it ends.',
+    steps: ['If the run hangs, end it. With maxHold, a run that takes too long ends by itself.'],
+    actions: end === undefined ? [] : [end],
+  };
+}
+
+function describeOverdue(job: Job): Notice {
+  return {
+    severity: 'error',
+    title: 'is overdue',
+    cause: `It was due at ${formatTime(job.schedule?.nextMs ?? 0)}, and no instance has started it.`,
+    effect: 'Its work is not being done.',
+    steps: ['Start an instance that has its schedule. If the job was removed for good, stop expecting it:'],
+    command: jobCommand('unschedule', job),
+  };
+}
+
+/** Describes a time that has failed or was missed. */
+function describeFailedTime(job: Job): Notice {
+  const { status, schedule, runs, failed = '' } = job;
+  const rerun = runJob(job);
+  const common = { severity: 'error', actions: rerun === undefined ? [] : [rerun] } as const;
+  const how = (occurrence: string): string =>
+    rerun === undefined ? `: call "once" with the occurrence ${occurrence}, and with retry` : '';
+  if (status === 'missed') {
+    const { toMs = 0, isUnknown = false } = schedule?.missed ?? {};
+    const fact = isUnknown ? 'Since a recovery, it is not known whether it ran' : 'No instance started it in time';
+    return {
+      ...common,
+      title: 'has missed a time',
+      cause: `${fact} for ${formatTime(toMs)}.`,
+      effect: 'That time is not made up by itself.',
+      steps: [`If its work is still needed, run it now${how(new Date(toMs).toISOString())}.`],
+    };
+  }
+  const run = runs.find(({ occurrence, result }) => occurrence === failed && result !== 'running');
+  const outcome = run?.result === 'lost' ? 'was lost: it was ended, lost its lock, or crashed' : 'failed';
+  const next = schedule === undefined ? '' : ` Its next time is ${formatTime(schedule.nextMs)}.`;
+  return {
+    ...common,
+    title: 'has failed',
+    cause: `The run for ${formatOccurrence(failed)}${run === undefined ? '' : ` on ${formatIdentity(run)}`} ${outcome}.`,
+    error: run?.error,
+    effect: `Its work may be incomplete.${next}`,
+    steps: [`Remove the cause, and then run it again${how(failed)}.`],
+  };
+}
+
+function groupNotice(group: Group): Notice {
+  const { count, stillUnowned, failing, instances } = group;
+  const [name, link] = [shownName(group.fullName), { text: 'Open the group', href: href('group', group) }];
+  if (instances.length === 0) {
+    return {
+      severity: 'error',
+      title: `The group ${name} has no instance`,
+      cause: `Its last one was seen at ${formatTime(group.seenAtMs)}.`,
+      effect: 'The work of all its partitions is not being done.',
+      steps: ['Start an instance. If all were stopped on purpose, reload this page, which then forgets the group.'],
+    };
+  }
+  const avoided = instances.filter(({ status }) => status === 'avoided');
+  const share = (partitions: readonly number[], state: string): string | false =>
+    partitions.length > 0 &&
+    `${formatCount(partitions.length)} of ${formatCount(count)} ${state}: ${formatPartitions(partitions, 6)}.`;
+  const causes = [
+    share(stillUnowned, stillUnowned.length === 1 ? 'has no owner' : 'have no owner'),
+    share(failing, failing.length === 1 ? 'keeps failing' : 'keep failing'),
+    avoided.length > 0 && `Callbacks have failed in ${formatList(avoided.slice(0, 3).map(formatParticipant))}.`,
+  ];
+  const isServed = stillUnowned.length + failing.length === 0;
+  const steps = [
+    stillUnowned.length > 0 &&
+      'That is normal during a rebalanceDelay. If it lasts, look for an instance that is stuck or keeps restarting, and restart it.',
+    failing.length + avoided.length > 0 && 'Remove the cause of the error. The instances keep trying by themselves.',
+  ];
+  const state = stillUnowned.length > 0 ? 'unowned partitions' : isServed ? 'a faulty instance' : 'failing partitions';
+  return {
+    severity: isServed ? 'warning' : 'error',
+    title: `The group ${name} has ${state}`,
+    cause: causes.filter(Boolean).join(' '),
+    error: instances.find(({ error }) => error !== undefined)?.error,
+    effect: isServed ? 'The other instances do its work.' : 'The work of these partitions is not being done.',
+    steps: steps.filter((step) => step !== false),
+    link,
+  };
+}
+
+/** Of several holders, the oldest need not be the one that is stuck, so only their list offers to end one. */
+function longHoldNotice(lock: Lock): Notice {
+  const { name, holders, waiters, held } = lock;
+  const holder = holders[0] as Lock['holders'][number];
+  const others = holders.length > 1 ? ` It is the oldest of ${formatCount(holders.length)} holders.` : '';
+  return {
+    severity: 'warning',
+    title: `The lock ${shownName(name)} is held for long while others wait`,
+    cause: `${formatParticipant(holder)} has held it for ${formatDuration(held?.heldMs ?? 0)}.${others}`,
+    effect: `${formatQuantity(waiters.length, 'waiter')} cannot go on. That is normal for a standby.`,
+    steps: ['Check whether the holder is making progress. If it is stuck, end it.'],
+    actions: holders.length === 1 ? [endHolder(lock, holder)] : [],
+    link: { text: 'Open the lock', href: href('lock', { name }) },
+  };
+}

@@ -1,0 +1,281 @@
+/**
+ * Finds the locks, jobs and partitions that the user may read, at one revision. It reads the names of all keys, and the
+ * values of those that belong to one of the three and have changed since the previous survey.
+ */
+import { addHeld, type HeldTime } from '../../client/listing/held.ts';
+import { listJobs } from '../../client/listing/job-scan.ts';
+import { type JobInfo, type JobStatus, jobStatus } from '../../client/listing/job-status.ts';
+import { clusterTimeMs, jobLockName, parseJobKey } from '../../client/listing/jobs.ts';
+import { parsePartitionKey } from '../../client/listing/partition-keys.ts';
+import { type PartitionGroup, toPartitionGroups } from '../../client/listing/partitions.ts';
+import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from '../../client/listing/queues.ts';
+import { addRemaining, type LockHolder } from '../../client/listing/read.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
+import { parseLockKey } from '../../proto/lock-key.ts';
+import { ApiError, callUnary } from './api.ts';
+import { decodeBase64 } from './format.ts';
+import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
+import { currentScope } from './scope.ts';
+import { holdTimesReader } from './why.ts';
+
+/** A survey reads the names of about this many keys at most. */
+export const namesMax = 50_000;
+const namesPerRequest = 5_000;
+const valuesPerRequest = 500;
+/** The default of `--max-txn-ops` is 128. */
+const rangesPerRequest = 64;
+/** The time of the oldest holder is read for this many of the locks with waiters. */
+const timedLocksMax = 200;
+/** A hold of this length is a problem if others wait for the lock. */
+export const longHoldMs = 60_000;
+/** So is a run of that length if it has taken this many times as long as any earlier one. */
+const longRunFactor = 5;
+/** How long a group is still shown after its last instance has gone. */
+const desertedMs = 10 * 60_000;
+
+export interface Lock extends LockQueue {
+  /** That of its first holder. It is known only for a lock with waiters. */
+  readonly held?: HeldTime | undefined;
+}
+
+export interface Job extends JobInfo {
+  /** With its namespace. */
+  readonly fullName: string;
+  readonly status: JobStatus;
+  /** Its run has taken far longer than the earlier ones, or others have long waited for it. */
+  readonly isRunningLong: boolean;
+  /** The lock under which it runs, if that is held. */
+  readonly lock: LockQueue | undefined;
+}
+
+export interface Group extends PartitionGroup {
+  readonly fullName: string;
+  /** Those of `unowned` that had no owner in the previous survey either. A move leaves one unowned for a moment. */
+  readonly stillUnowned: readonly number[];
+  /** When it last had an instance. */
+  readonly seenAtMs: number;
+}
+
+export interface Survey {
+  /** Without those of jobs and partitions. */
+  readonly locks: readonly Lock[];
+  readonly jobs: readonly Job[];
+  readonly groups: readonly Group[];
+  /** The cluster's time. */
+  readonly nowMs: number;
+  /** False if `namesMax` has cut it short. */
+  readonly isComplete: boolean;
+  /** By the key in base64. */
+  readonly entries: ReadonlyMap<string, Entry>;
+}
+
+export interface LockState extends Pick<Survey, 'entries'> {
+  readonly lock: LockQueue | undefined;
+}
+
+interface Entry extends StoredKey {
+  readonly text: string;
+  readonly kind: 'lock' | 'job' | 'partition' | 'other';
+  /** Empty until it has been read. */
+  value: Uint8Array;
+}
+
+interface JsonTxn {
+  readonly header: { readonly revision: string };
+  readonly responses: readonly {
+    readonly response_range: { readonly kvs?: readonly JsonKey[]; readonly more?: boolean };
+  }[];
+  readonly clocks_ms?: readonly string[];
+}
+
+/** Surveys the keys under the prefix or, if it is empty, all. With `isLocal`, it reads the member's own copy. */
+export async function takeSurvey(prefix: string, isLocal: boolean, previous: Survey | undefined): Promise<Survey> {
+  const { entries, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
+  const all = [...entries.values()];
+  const found = findQueues(
+    all.filter(({ kind }) => kind !== 'partition'),
+    isComplete,
+  );
+  const queues = new Map(found.map((queue) => [queue.name, queue]));
+  const jobs = findJobs(all, queues, nowMs);
+  for (const { lock } of jobs) if (lock !== undefined) queues.delete(lock.name);
+  const locks = await addTimes([...queues.values()], isLocal);
+  return { locks, jobs, groups: findGroups(all, previous, nowMs, isComplete), nowMs, isComplete, entries };
+}
+
+/** Reads one lock, which may be that of a job or a partition. `lock` is undefined if it has no holder. */
+export async function readLock(name: string, isLocal: boolean, previous?: LockState): Promise<LockState> {
+  const { entries, isComplete } = await readEntries(`${name}/`, isLocal, previous?.entries);
+  return { lock: findQueues([...entries.values()], isComplete).find((each) => each.name === name), entries };
+}
+
+async function readEntries(
+  prefix: string,
+  isLocal: boolean,
+  previous: Survey['entries'] | undefined,
+): Promise<Pick<Survey, 'entries' | 'nowMs' | 'isComplete'>> {
+  const { pages, revision, nowMs, isComplete } = await readNames(prefix, isLocal);
+  const entries = new Map<string, Entry>();
+  const runs: Entry[][] = [];
+  // A run ends with its page, because the user may not read the keys between two pages.
+  for (const page of pages) {
+    let run: Entry[] = [];
+    for (const json of page) {
+      const known = previous?.get(json.key as string);
+      const entry = known?.modRevision === BigInt(json.mod_revision ?? 0) ? known : toEntry(json);
+      entries.set(json.key as string, entry);
+      const isUnread = entry !== known && entry.kind !== 'other';
+      if (isUnread && run.push(entry) === 1) runs.push(run);
+      if (run.length >= (isUnread ? valuesPerRequest : 1)) run = [];
+    }
+  }
+  await readValues(runs, entries, revision, isLocal);
+  return { entries, nowMs, isComplete };
+}
+
+interface Names extends Pick<Survey, 'nowMs' | 'isComplete'> {
+  readonly pages: readonly (readonly JsonKey[])[];
+  readonly revision: string;
+}
+
+async function readNames(prefix: string, serializable: boolean): Promise<Names> {
+  const pages: (readonly JsonKey[])[] = [];
+  let [count, revision, nowMs] = [0, '0', Date.now()];
+  for (const { key, rangeEnd } of (prefix === '' ? currentScope().readable : undefined) ?? [prefixRange(prefix)]) {
+    for (let [from, hasMore] = [key, true]; hasMore;) {
+      if (count >= namesMax) return { pages, revision, nowMs, isComplete: false };
+      const range = { key: encodeBase64(from), range_end: encodeBase64(rangeEnd), limit: namesPerRequest };
+      const { header, responses, clocks_ms = [] } = await read([{ ...range, keys_only: true, revision, serializable }]);
+      const { kvs = [], more = false } = responses[0]?.response_range ?? {};
+      if (revision === '0') [revision, nowMs] = [header.revision, clusterTimeMs(clocks_ms.map(Number), Date.now())];
+      pages.push(kvs);
+      count += kvs.length;
+      [from, hasMore] = [successor(decodeBase64(kvs.at(-1)?.key)), more];
+    }
+  }
+  return { pages, revision, nowMs, isComplete: true };
+}
+
+/** Each run consists of adjacent keys. */
+async function readValues(
+  runs: readonly (readonly Entry[])[],
+  entries: ReadonlyMap<string, Entry>,
+  revision: string,
+  serializable: boolean,
+): Promise<void> {
+  for (let index = 0; index < runs.length;) {
+    const ranges: object[] = [];
+    for (let count = 0; index < runs.length && count < valuesPerRequest && ranges.length < rangesPerRequest;) {
+      const run = runs[index++] as readonly Entry[];
+      const [first, last] = [run[0], run.at(-1)] as [Entry, Entry];
+      ranges.push({
+        key: encodeBase64(first.key),
+        range_end: encodeBase64(successor(last.key)),
+        revision,
+        serializable,
+      });
+      count += run.length;
+    }
+    for (const { key = '', value } of (await read(ranges)).responses.flatMap((each) => each.response_range.kvs ?? [])) {
+      const entry = entries.get(key);
+      if (entry !== undefined) entry.value = decodeBase64(value);
+    }
+  }
+}
+
+function read(ranges: readonly object[]): Promise<JsonTxn> {
+  return callUnary('/v3/kv/txn', { success: ranges.map((request_range) => ({ request_range })), with_clocks: true });
+}
+
+function successor(key: Uint8Array): Uint8Array {
+  return Uint8Array.from([...key, 0]);
+}
+
+function toEntry(json: JsonKey): Entry {
+  const stored = parseKeyValue(json);
+  const text = decodeUtf8(stored.key);
+  if (parsePartitionKey(text) !== undefined) return { ...stored, text, kind: 'partition' };
+  if (parseJobKey(text) !== undefined) return { ...stored, text, kind: 'job' };
+  const isLock = parseLockKey(text, stored.lease, stored.modRevision > stored.createRevision) !== undefined;
+  return { ...stored, text, kind: isLock ? 'lock' : 'other' };
+}
+
+/** Unless the survey is complete, the last locks may lack keys, and are left out. */
+function findQueues(entries: readonly Entry[], isComplete: boolean): readonly LockQueue[] {
+  const builder = new QueueBuilder(0);
+  const queues = entries.flatMap((entry) => builder.add(entry));
+  return [...queues, ...(isComplete ? builder.finish() : [])];
+}
+
+function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQueue>, nowMs: number): readonly Job[] {
+  const keys = entries.filter(({ kind }) => kind === 'job' || kind === 'lock');
+  return listJobs(new Map(keys.map((entry) => [entry.text, entry]))).map((job) => {
+    const lock = queues.get(job.namespace + jobLockName(job.name));
+    const [last, ...earlier] = job.runs;
+    const runningMs = last?.result === 'running' ? nowMs - last.startedAt : 0;
+    const usualMs = earlier.flatMap(({ result, duration = 0 }) => (result === 'succeeded' ? [duration] : []));
+    const isUnusual = usualMs.length > 0 && runningMs > longRunFactor * Math.max(...usualMs);
+    const isRunningLong = runningMs >= longHoldMs && (isUnusual || (lock !== undefined && isContended(lock)));
+    return { ...job, fullName: job.namespace + job.name, status: jobStatus(job, nowMs), isRunningLong, lock };
+  });
+}
+
+/** A group without instances has no keys, so the page itself remembers it for a while. */
+function findGroups(
+  entries: readonly Entry[],
+  previous: Survey | undefined,
+  nowMs: number,
+  isComplete: boolean,
+): readonly Group[] {
+  const before = new Map(previous?.groups.map((group) => [group.fullName, group]));
+  const present = toPartitionGroups(entries.filter(({ kind }) => kind === 'partition')).map((group) => ({
+    ...group,
+    fullName: group.namespace + group.name,
+    seenAtMs: nowMs,
+  }));
+  const names = new Set(present.map(({ fullName }) => fullName));
+  const deserted = [...before.values()]
+    .filter(({ fullName, seenAtMs }) => isComplete && !names.has(fullName) && nowMs - seenAtMs < desertedMs)
+    .map((group) => ({ ...group, instances: [], failing: [], unowned: [...Array(group.count).keys()] }));
+  return [...present, ...deserted].map((group) => {
+    const wasUnowned = new Set(before.get(group.fullName)?.unowned);
+    return { ...group, stillUnowned: group.unowned.filter((partition) => wasUnowned.has(partition)) };
+  });
+}
+
+/** An election normally has waiters for as long as it has a leader. */
+export function isContended({ kind, waiters }: LockQueue): boolean {
+  return kind !== 'election' && waiters.length > 0;
+}
+
+async function addTimes(queues: readonly LockQueue[], isLocal: boolean): Promise<readonly Lock[]> {
+  const oldest = queues
+    .filter(isContended)
+    .map((queue) => ({ ...queue, holders: queue.holders.slice(0, 1) }))
+    .sort((a, b) => Number((a.holders[0]?.token ?? 0n) - (b.holders[0]?.token ?? 0n)));
+  const timed = await addHeld(oldest.slice(0, timedLocksMax), holdTimesReader(isLocal));
+  const times = new Map(timed.map(({ name, holders }) => [name, holders[0]]));
+  return queues.map((queue) => (times.has(queue.name) ? { ...queue, held: times.get(queue.name) } : queue));
+}
+
+export const holderId = ({ key, token }: LockParticipant): string => `${token} ${decodeUtf8(key)}`;
+
+/** Reads the times and TTLs of these locks' holders, by `holderId`. A member's own copy has no TTLs. */
+export async function readHolders(
+  queues: readonly LockQueue[],
+  isLocal: boolean,
+): Promise<ReadonlyMap<string, LockHolder>> {
+  const withTtls = await addRemaining(queues, async (lease) => (isLocal ? undefined : await readRemainingMs(lease)));
+  const holders = (await addHeld(withTtls, holdTimesReader(isLocal))).flatMap((queue) => queue.holders);
+  return new Map(holders.map((holder) => [holderId(holder), holder]));
+}
+
+async function readRemainingMs(lease: bigint): Promise<number | undefined> {
+  try {
+    const { TTL = '0' } = await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID: String(lease) });
+    return Math.max(0, Number(TTL) * 1_000);
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 403) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,207 @@
+/** The frame of the page: the header, the notices, the navigation, and the view that the address names. */
+import type { ComponentType, JSX } from 'preact';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { type ClusterStatus, type ExpiringLeases, fetchExpiringLeases, isSignedIn } from '../api.ts';
+import { findLeader } from '../availability.ts';
+import { connection, leave, toggleForm, togglePause } from '../connection.ts';
+import { EventLog } from '../event-log.ts';
+import { formatCount, formatTime, formatUser, formatZone, memberName, shorten } from '../format.ts';
+import { clusterNotices, isHeldLong, isTroubledGroup, isTroubledJob, workNotices } from '../notices.ts';
+import { useReading } from '../reading.ts';
+import { currentRoute, href, type Route, type View } from '../route.ts';
+import { currentScope } from '../scope.ts';
+import { type Survey, takeSurvey } from '../survey.ts';
+import { ActionDialog } from './dialog.tsx';
+import { EventsView } from './events.tsx';
+import { GroupView } from './group.tsx';
+import { JobView } from './job.tsx';
+import { JobsView } from './jobs.tsx';
+import { LeasesView } from './leases.tsx';
+import { LockView } from './lock.tsx';
+import { LocksView } from './locks.tsx';
+import { MembersView } from './members.tsx';
+import { Notices } from './notices.tsx';
+import { Overview } from './overview.tsx';
+import { PartitionsView } from './partitions.tsx';
+import type { ViewProps } from './parts.tsx';
+import { SignIn } from './sign-in.tsx';
+import { WhyForm, WhyView } from './why.tsx';
+
+const leasesMax = 25;
+
+const views: Readonly<Record<View, ComponentType<ViewProps>>> = {
+  '': Overview,
+  locks: LocksView,
+  lock: LockView,
+  jobs: JobsView,
+  job: JobView,
+  partitions: PartitionsView,
+  group: GroupView,
+  members: MembersView,
+  leases: LeasesView,
+  events: EventsView,
+  why: WhyView,
+};
+
+/** Each has its title, its view, and that of a single item. */
+const tabs: readonly (readonly [string, View, View?])[] = [
+  ['Overview', ''],
+  ['Locks', 'locks', 'lock'],
+  ['Jobs', 'jobs', 'job'],
+  ['Partitions', 'partitions', 'group'],
+  ['Members', 'members'],
+  ['Leases', 'leases'],
+  ['Events', 'events'],
+];
+
+export function App(): JSX.Element {
+  const { status, notice, form, session } = connection;
+  return (
+    <>
+      <Header />
+      {status === undefined ? (
+        <>
+          <Notices notices={notice === undefined ? [] : [notice]} isOpen />
+          <Banner />
+          {form !== 'none' && <SignIn />}
+        </>
+      ) : (
+        <Session key={session} status={status} />
+      )}
+    </>
+  );
+}
+
+function Header(): JSX.Element {
+  const { form, isPaused, status } = connection;
+  const { user, namespace } = currentScope();
+  return (
+    <header>
+      <a class="brand" href={href('')}>
+        leasehold
+      </a>
+      <p id="summary" role="status">
+        {describeConnection()}
+      </p>
+      <span id="user">{`${formatUser(user)}${namespace === '' ? '' : `, in the namespace ${shorten(namespace)}`}`}</span>
+      {status !== undefined && <small id="zone">{`Times are in ${formatZone()}`}</small>}
+      {status !== undefined && (
+        <button id="pause" type="button" aria-pressed={isPaused} onClick={togglePause}>
+          Pause updates
+        </button>
+      )}
+      {isSignedIn() && (
+        <button id="sign-out" type="button" onClick={leave}>
+          Sign out
+        </button>
+      )}
+      {(form === 'wanted' || (user !== '' && !isSignedIn())) && (
+        <button id="change-user" type="button" aria-pressed={form === 'wanted'} onClick={toggleForm}>
+          Use a password
+        </button>
+      )}
+    </header>
+  );
+}
+
+function describeConnection(): string {
+  const { status, isConnected, polledAtMs, form, notice, banner } = connection;
+  if (form !== 'none' && status === undefined) return 'Sign in to see more';
+  if (status === undefined) return (notice ?? banner) === undefined ? 'Connecting …' : '';
+  if (!isConnected) return `As of ${formatTime(polledAtMs)}`;
+  const [leader, responding] = [findLeader(status), status.members.filter(({ report }) => report !== undefined)];
+  const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
+  return `${responding.length} of ${status.members.length} members responding, ${leaderText}`;
+}
+
+function Banner(): JSX.Element | null {
+  if (connection.banner === undefined) return null;
+  const { text, links = [] } = connection.banner;
+  return (
+    <p id="error-banner" role="alert">
+      {text}
+      {links.length > 0 && ' Try'}
+      {links.map(({ name, url }) => [
+        ' ',
+        <a key={url} href={new URL(`/console${location.hash}`, url).href}>
+          {name}
+        </a>,
+      ])}
+    </p>
+  );
+}
+
+/** All that depends on the user's permissions is kept in here, and so is discarded when the user changes. */
+function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
+  const route = currentRoute();
+  const [log] = useState(() => new EventLog());
+  useEffect(() => () => log.close(), []);
+  const survey = useReading<Survey>('', (isLocal, previous) => takeSurvey('', isLocal, previous));
+  const readLeases = async (isLocal: boolean, previous: ExpiringLeases = {}): Promise<ExpiringLeases> => {
+    if (isLocal) return previous;
+    const leases = await fetchExpiringLeases(leasesMax);
+    log.compare(previous, leases);
+    return leases;
+  };
+  const leases = useReading('', readLeases, 500);
+  const events = useMemo(() => log.update(status), [status]);
+  const ofWork = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
+  const { notice, isConnected } = connection;
+  const ofCluster = [...(notice === undefined ? [] : [notice]), ...(isConnected ? clusterNotices(status) : [])];
+  // During an outage every job becomes overdue, and no remedy works.
+  const notices = notice?.severity === 'outage' ? ofCluster : [...ofCluster, ...ofWork];
+  const subject = href(route.view, { name: route.name, namespace: route.namespace });
+  const main = useFocusOnChange(subject);
+  const Current = views[route.view];
+  return (
+    <>
+      <div class="bar">
+        <Navigation route={route} survey={survey.data} />
+        <WhyForm key={subject} route={route} />
+      </div>
+      <Notices notices={notices} isOpen={route.view === ''} />
+      <Banner />
+      <main id="view" tabIndex={-1} ref={main}>
+        <Current key={subject} {...{ route, status, survey, leases, events }} isWell={notices.length === 0} />
+      </main>
+      <ActionDialog />
+    </>
+  );
+}
+
+/** The link or the form that had the focus is gone, so the keyboard continues in the new view. */
+function useFocusOnChange(subject: string): { current: HTMLElement | null } {
+  const [main, isFirst] = [useRef<HTMLElement>(null), useRef(true)];
+  useLayoutEffect(() => {
+    if (!isFirst.current || isSignedIn()) main.current?.focus({ preventScroll: true });
+    isFirst.current = false;
+    scrollTo(0, 0);
+  }, [subject]);
+  return main;
+}
+
+function Navigation({ route, survey }: { readonly route: Route; readonly survey: Survey | undefined }): JSX.Element {
+  const problems: Partial<Record<View, number | undefined>> = {
+    locks: survey?.locks.filter(isHeldLong).length,
+    jobs: survey?.jobs.filter(isTroubledJob).length,
+    partitions: survey?.groups.filter(isTroubledGroup).length,
+  };
+  return (
+    <nav aria-label="Views">
+      {tabs.map(([title, view, single]) => (
+        <a
+          key={view}
+          href={href(view)}
+          aria-current={route.view === view || route.view === single ? 'page' : undefined}
+        >
+          {title}
+          {(problems[view] ?? 0) > 0 && (
+            <span class="count" title="With problems">
+              {formatCount(problems[view] ?? 0)}
+            </span>
+          )}
+        </a>
+      ))}
+    </nav>
+  );
+}

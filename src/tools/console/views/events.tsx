@@ -1,0 +1,44 @@
+/** Recent events, newest first. Those that had one cause are one entry. */
+import type { JSX } from 'preact';
+import { hasLogLines } from '../event-log.ts';
+import type { EventGroup } from '../events.ts';
+import { formatQuantity, formatTime } from '../format.ts';
+import { Filter, Section, type ViewProps } from './parts.tsx';
+
+export function EventsView({ route, status, events }: ViewProps): JSX.Element {
+  const filter = route.filter.trim().toLowerCase();
+  const matches = events.filter((group) =>
+    [group, ...group.related].some(({ text, details }) => `${text} ${details}`.toLowerCase().includes(filter)),
+  );
+  const note = !hasLogLines(status) && "Only root may read the members' logs. These events were observed by this page.";
+  const none = filter === '' ? 'Nothing has happened but routine work.' : 'Nothing matches the filter.';
+  return (
+    <Section isMain title="Events" note={note} controls={<Filter route={route} label="Filter the events" />}>
+      {matches.length === 0 ? <p class="empty">{none}</p> : <EventList events={matches} />}
+    </Section>
+  );
+}
+
+export function EventList({ events }: { readonly events: readonly EventGroup[] }): JSX.Element {
+  return (
+    <ol id="events" class="card">
+      {events.map(({ atMs, level, text, details, href, related }) => (
+        <li key={`${atMs} ${text} ${details}`} class={`level-${level}`}>
+          <time dateTime={new Date(atMs).toISOString()}>{formatTime(atMs)}</time>
+          <div>
+            <p>{href === undefined ? text : <a href={href}>{text}</a>}</p>
+            {details !== '' && <p class="note">{details}</p>}
+            {related.length > 0 && (
+              <details>
+                <summary>{formatQuantity(related.length, 'related event')}</summary>
+                {related.map((each) => (
+                  <p class="note">{`${formatTime(each.atMs)} ${each.text} ${each.details}`}</p>
+                ))}
+              </details>
+            )}
+          </div>
+        </li>
+      ))}
+    </ol>
+  );
+}
