@@ -2,7 +2,7 @@
  * The internals link to the source by name, as in [`Primary.renew`](…/primary.ts), because a line number would be wrong
  * after the next edit. This checks that each file declares the name in its link.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
@@ -39,4 +39,13 @@ test('every link to a source file names that file or one of its declarations', (
   );
   expect(wrong).toEqual([]);
   expect(links.length).toBeGreaterThan(30);
+});
+
+test('every decision record that the source cites by its number exists', () => {
+  const records = readdirSync(join(root, 'docs/decisions')).map((name) => name.slice(0, 4));
+  const cited = globSync('{src,cluster,scripts}/**/*.{ts,mjs}', { cwd: root }).flatMap((path) =>
+    [...read(path).matchAll(/docs\/decisions\/(\d{4})/g)].map(([, number]) => ({ path, number })),
+  );
+  expect(cited.filter(({ number }) => !records.includes(number))).toEqual([]);
+  expect(cited.length).toBeGreaterThan(5);
 });
