@@ -52,7 +52,8 @@ fi
 
 if [ "$1" = chart-upgrade ]; then
   mkdir "$KIT/previous"
-  git archive 9470ffd3735fd0bccfb7077c7d7744b3ec49a7b6 | tar -x -C "$KIT/previous"
+  commit=$(node -p 'require("./test/support/build-release.ts").previousRelease.commit')
+  git archive "$commit" | tar -x -C "$KIT/previous"
   first_stage "$KIT/previous" previous
 fi
 
