@@ -20,6 +20,12 @@ test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', { ta
   expect([...seen].sort()).toEqual([...Object.keys(faults), 'holds', 'retried holds', 'abandoned leases'].sort());
 });
 
+test('V13: no further fault begins while both followers have seconds of entries to apply', {
+  tags: ['slow'],
+}, async () => {
+  expect((await runApiSimulation(0x1008n)).counts).toMatchObject({ cut: 2, 'expensive-requests': 1 });
+});
+
 test('V13: a new leader that is behind in applying hands over to a member that can serve', async () => {
   await expect(checkLaggingLeader(1)).resolves.toBeUndefined();
 });

@@ -35,6 +35,8 @@ const faultsMs = 30_000;
  */
 const recoveryMsMax = 180_000;
 const sampleMs = 100;
+/** A member counts as behind if it has not applied what another had applied this long ago. */
+const lagMsMax = 2_000;
 
 /** Rejects with a `Violation` if a guarantee does not hold. */
 export async function runApiSimulation(seed: bigint, trace?: Trace): Promise<RunReport> {
@@ -46,6 +48,8 @@ export async function runApiSimulation(seed: bigint, trace?: Trace): Promise<Run
   }
 }
 
+const appliedIndexOf = ({ node }: TestMember): number => node?.machine.appliedIndex ?? 0;
+
 class Run {
   readonly cluster: Cluster;
   readonly #random: Prng;
@@ -53,6 +57,8 @@ class Run {
   readonly #history: History = emptyHistory();
   readonly #stubs: Stub[] = [];
   readonly #counts: Record<string, number> = {};
+  /** The highest applied index in each sample of the last `lagMsMax`. */
+  #appliedIndexes: number[] = [];
 
   constructor(seed: bigint, trace: Trace | undefined) {
     this.#random = new Prng(seed, 'api');
@@ -119,6 +125,7 @@ class Run {
     const random = this.#random;
     const member = this.#pickMember();
     const memberFaults = this.#repeat(async () => {
+      await this.#untilAnotherCanLead(member);
       const kind = random.pick<FaultKind>([
         'limited-bandwidth',
         'limited-bandwidth',
@@ -132,6 +139,16 @@ class Run {
     const load =
       random.chance(0.4) && this.#inject('expensive-requests', this.#pickMember(), random.between(10_000, faultsMs));
     await Promise.all([memberFaults, load]);
+  }
+
+  /**
+   * Cut links can leave one follower after another with seconds of expensive entries to apply. If all are behind, no
+   * majority is healthy, and V13 does not cover a further fault.
+   */
+  async #untilAnotherCanLead(member: TestMember): Promise<void> {
+    const { cluster } = this;
+    const isBehind = (other: TestMember): boolean => appliedIndexOf(other) < (this.#appliedIndexes[0] ?? 0);
+    while (cluster.others(member).every(isBehind)) await cluster.sleep(sampleMs);
   }
 
   /** Two faults at a time, on any members. */
@@ -181,6 +198,8 @@ class Run {
       const raft = primary?.node?.raft.status();
       if (raft?.term !== term) this.#trace?.(`${this.#now()} the leader is ${primary?.plan.name ?? 'missing'}`);
       lastIndexes = [...lastIndexes, raft?.lastIndex ?? 0].slice(-commitMsMax / sampleMs);
+      const appliedIndex = Math.max(...cluster.members.map(appliedIndexOf));
+      this.#appliedIndexes = [...this.#appliedIndexes, appliedIndex].slice(-lagMsMax / sampleMs);
       const isStable =
         raft !== undefined && raft.term === term && !primary?.host.paused && raft.commit >= (lastIndexes[0] as number);
       if (!isStable) this.#history.unstableMs.push(cluster.nowMs);
