@@ -56,6 +56,8 @@ interface CachedRead {
 
 /** A pull starts no further revision once it has this many events, because each must be copied and encoded. */
 export const eventsPerPullMax = 512;
+/** To find a key or one of its changes in the index costs about as much as to scan this many revisions. */
+const scansPerLookup = 8;
 
 /** All watchers of one member. */
 export class WatchHub {
@@ -219,7 +221,7 @@ export class WatchHub {
   }
 
   /**
-   * The next events, about `bytesMax` of them but at least one whole revision (W4). Reads at most
+   * The next events, about `bytesMax` of them but at least one whole revision (W4). Scans at most
    * `watchRevisionsPerPullMax` revisions, so that one long history does not delay other watchers.
    */
   pull(watcher: Watcher, bytesMax: number): PullResult {
@@ -278,7 +280,7 @@ export class WatchHub {
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
     const first = watcher.nextRevision;
     const beforeGap = this.#history.gapFrom(first)?.after ?? watcher.lastRevision;
-    const last = Math.min(watcher.lastRevision, beforeGap, first + watchRevisionsPerPullMax - 1);
+    const last = Math.min(watcher.lastRevision, beforeGap);
     const cached = this.#lastRead;
     const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
     if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher)) {
@@ -286,9 +288,11 @@ export class WatchHub {
     }
     const events: EventView[] = [];
     let bytes = 0;
-    let next = first;
+    const changed = this.#findChanged(watcher, first, last);
+    const end = changed === undefined ? Math.min(last + 1, first + watchRevisionsPerPullMax) : last + 1;
+    let next = changed === undefined ? first : (changed.pop() ?? end);
     let scanned = 0;
-    for (; next <= last && bytes < bytesMax; next++) {
+    for (; next < end && bytes < bytesMax; next = changed === undefined ? next + 1 : (changed.pop() ?? end)) {
       if (events.length >= eventsPerPullMax || scanned >= watchRevisionsPerPullMax) break;
       if (next > first && this.#isLarge(watcher, next)) break;
       const candidates = this.#eventsFor(watcher, next);
@@ -304,6 +308,16 @@ export class WatchHub {
     const isCacheable = bytes <= watchCachedBatchBytesMax;
     this.#lastRead = isCacheable ? { watcher, first, last, bytesMax, compactRevision, batch } : undefined;
     return batch;
+  }
+
+  /**
+   * Thousands of watchers of a few keys each can be behind at once, for example when their client reconnects. If each
+   * scanned all changes since its start, the work would be quadratic. So this lists the revisions to read, newest
+   * first. Returns undefined if a scan is cheaper.
+   */
+  #findChanged({ range }: Watcher, first: number, last: number): number[] | undefined {
+    const countMax = Math.floor(Math.min(last - first, watchRevisionsPerPullMax) / scansPerLookup);
+    return countMax > 0 ? this.#history.revisionsThatChanged(range, first, last, countMax) : undefined;
   }
 
   /**

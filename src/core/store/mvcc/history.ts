@@ -9,6 +9,7 @@ import { NumberQueue } from '../../../base/collections/number-queue.ts';
 import type { Sequence } from '../../../base/collections/paged-list.ts';
 import { GAP_MARKER, type VersionRun } from '../load/version-run.ts';
 import { KvEvent, prevValue } from './events.ts';
+import type { Interval, KeyIndex } from './key-index.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { Change, KeyVersion } from './memory/key-version.ts';
@@ -33,6 +34,7 @@ export interface Gap {
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
+  readonly #index: KeyIndex;
   /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
   /** For each revision, the index of its first change, modulo 2^32. See `#placeOf`. */
@@ -49,9 +51,10 @@ export class History {
   #eventCache = new Map<number, readonly KvEvent[]>();
   #eventCacheBytes = 0;
 
-  constructor(keys: KeyTable, revisions: Revisions) {
-    this.keys = keys;
+  constructor(index: KeyIndex, revisions: Revisions) {
+    this.keys = index.keys;
     this.revisions = revisions;
+    this.#index = index;
   }
 
   /** Sets the start of an empty history, before loading or after a `bump` command has skipped revisions. */
@@ -193,6 +196,22 @@ export class History {
     if (count <= arrayChangesMax) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
     const from = this.#indexOf(revision);
     return new VersionSlice(this.keys.blocks.all(), this.#addresses.slice(from, from + count));
+  }
+
+  /**
+   * Lists the revisions from `first` to `last` that changed a key of the interval, newest first. `first` must not be
+   * compacted. Returns undefined if the interval has more than `countMax` keys, or more such changes.
+   */
+  revisionsThatChanged(interval: Interval, first: number, last: number, countMax: number): number[] | undefined {
+    const slots = this.#index.slots(interval, countMax);
+    if (slots === undefined) return undefined;
+    const revisions: number[] = [];
+    for (const slot of slots) {
+      const [from, to] = [this.keys.firstAfter(slot, first - 1), this.keys.firstAfter(slot, last)];
+      if (revisions.length + to - from > countMax) return undefined;
+      for (let at = from; at < to; at++) revisions.push(this.keys.versionAt(slot, at).modRevision);
+    }
+    return [...new Set(revisions)].sort((a, b) => b - a);
   }
 
   /** Drops revisions below `revision`, which are swept. */

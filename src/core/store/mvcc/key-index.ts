@@ -215,6 +215,14 @@ export class KeyIndex {
     return this.#live.count(interval.from, interval.to);
   }
 
+  /** The slots of the interval's live and dead keys; undefined if there are more than `countMax`. */
+  slots({ from, to }: Interval, countMax: number): KeySlot[] | undefined {
+    if (this.#live.count(from, to) + this.#dead.count(from, to) > countMax) return undefined;
+    const slots: KeySlot[] = [];
+    for (const tree of [this.#live, this.#dead]) tree.scan(from, to, (slot) => slots.push(slot) > 0);
+    return slots;
+  }
+
   /** The slots of the interval's lock keys, in order; undefined if there are more than `countMax`. */
   lockSlots({ from, to }: Interval, countMax: number): KeySlot[] | undefined {
     this.#sortNewLocks();

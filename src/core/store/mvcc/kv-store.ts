@@ -82,7 +82,7 @@ export class KvStore {
   constructor(keys: KeyTable, revisions: Revisions, lessor: LeaseAttachments, scalars: Scalars, seed?: number) {
     this.revisions = revisions;
     this.index = new KeyIndex(keys, seed);
-    this.history = new History(keys, revisions);
+    this.history = new History(this.index, revisions);
     this.compaction = new Compaction(this);
     this.teamUsage = new TeamUsage(this.index);
     this.#lessor = lessor;

@@ -304,14 +304,31 @@ test('W12: a large batch is not cached', () => {
 test('one pull reads a bounded number of revisions', () => {
   const history = new TestHistory();
   const hub = new WatchHub(history);
-  for (let i = 0; i < watchRevisionsPerPullMax + 10; i++) history.write({ type: 'put', key: 'other' });
-  history.write({ type: 'put', key: 'a', value: 'x' });
+  for (let i = 0; i < watchRevisionsPerPullMax + 10; i++) history.write({ type: 'put', key: 'a' });
+  history.write({ type: 'delete', key: 'a' });
   hub.advance();
-  const { watcher } = watch(hub, spec('a', '', { startRevision: 2 }));
+  const { watcher } = watch(hub, spec('a', '', { startRevision: 2, noPut: true }));
   const first = hub.pull(watcher, 1e9);
   expect(first).toEqual({ type: 'events', revision: watchRevisionsPerPullMax + 1, events: [] });
   expect(hub.isSynced(watcher)).toBe(false);
-  expect(drain(hub, watcher)).toEqual([`${history.revision} put a x`]);
+  expect(drain(hub, watcher)).toEqual([`${history.revision} delete a `]);
+});
+
+test.each([
+  ['a key', (name: string) => spec(`${name}/1`, '', { startRevision: 2 })],
+  ['a small prefix', (name: string) => spec(`${name}/`, `${name}0`, { startRevision: 2 })],
+])('watchers of %s each that are far behind read only the revisions that changed it', (_, specOf) => {
+  const history = new TestHistory();
+  const hub = new WatchHub(history);
+  const names = Array.from({ length: 300 }, (_, at) => `name${at}`);
+  for (const type of ['put', 'delete'] as const) for (const name of names) history.write({ type, key: `${name}/1` });
+  hub.advance();
+  const eventsAt = vi.spyOn(history, 'eventsAt');
+  for (const [at, name] of names.entries()) {
+    const expected = [`${2 + at} put ${name}/1 `, `${2 + names.length + at} delete ${name}/1 `];
+    expect(drain(hub, watch(hub, specOf(name)).watcher)).toEqual(expected);
+  }
+  expect(eventsAt.mock.calls.length).toBe(2 * names.length);
 });
 
 test('one pull has a bounded number of small events', () => {
@@ -386,14 +403,23 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
         reader.got.push(`${kv.modRevision} ${type} ${Buffer.from(kv.key).toString('latin1')}`);
       }
     };
+    const lagMax = seed % 3 === 0 ? 100 : 8;
     const key = (): string => prng.pick(['a', 'a1', 'b', 'b\0', 'c']);
     const append = (to: TestHistory): void => {
-      const changes = Array.from({ length: prng.between(1, 3) }, () => ({
-        type: prng.chance(0.7) ? ('put' as const) : ('delete' as const),
-        key: key(),
-      }));
+      const revision = to.revision + 1;
+      const changes = Array.from({ length: prng.between(1, 3) }, () => {
+        const changed = key();
+        const exists = allEvents.findLast((event) => event.key === changed)?.type === 'put';
+        const change = { type: exists && prng.chance(0.4) ? 'delete' : 'put', key: changed } as const;
+        allEvents.push({ revision, ...change });
+        return change;
+      });
       to.write(...changes);
-      for (const { type, key: changed } of changes) allEvents.push({ revision: to.revision, type, key: changed });
+      // Revisions that few watchers match let the others look their changes up in the index.
+      for (let count = seed % 3 === 0 ? prng.below(30) : 0; count > 0; count--) {
+        to.write({ type: 'put', key: 'other' });
+        allEvents.push({ revision: to.revision, type: 'put', key: 'other' });
+      }
     };
     for (let step = 0; step < 200; step++) {
       const roll = prng.unit();
@@ -403,7 +429,7 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
         append(history);
         if (prng.chance(0.7)) advancing = hub.advanceInSteps();
       } else if (roll < 0.5) {
-        const startRevision = prng.chance(0.5) ? 0 : Math.max(1, history.revision + prng.between(-8, 3));
+        const startRevision = prng.chance(0.5) ? 0 : Math.max(1, history.revision + prng.between(-lagMax, 3));
         const request = spec(key(), prng.pick(['', '', 'b', 'c', '\0']), {
           startRevision,
           noPut: prng.chance(0.2),

@@ -3,6 +3,7 @@
 import type { WatchSpec } from '../../../../src/core/state/watch/watcher.ts';
 import { NO_LEASE } from '../../../../src/core/store/commands/command.ts';
 import { History } from '../../../../src/core/store/mvcc/history.ts';
+import { KeyIndex } from '../../../../src/core/store/mvcc/key-index.ts';
 import { KeyTable } from '../../../../src/core/store/mvcc/memory/key-table.ts';
 import { Revisions } from '../../../../src/core/store/mvcc/revision.ts';
 
@@ -16,21 +17,21 @@ export interface Change {
 
 /** Revision 1 is empty, as in etcd. */
 export class TestHistory extends History {
-  readonly #slots = new Map<string, number>();
+  readonly #index: KeyIndex;
   readonly #written: Change[][] = [];
 
   constructor() {
-    super(new KeyTable(), new Revisions());
+    const index = new KeyIndex(new KeyTable());
+    super(index, new Revisions());
+    this.#index = index;
     this.compact(0);
   }
 
-  /** Appends one revision that holds all `changes`. */
+  /** Appends one revision that holds all `changes`. A key to delete must exist. */
   write(...changes: Change[]): void {
     const modRevision = this.revisions.pending;
     for (const { type, key, value } of changes) {
-      const slot = this.#slots.get(key) ?? this.keys.newSlot();
-      this.#slots.set(key, slot);
-      const before = this.keys.isFree(slot) ? undefined : this.keys.valueAt(slot, modRevision);
+      const before = this.#index.live(latin1(key));
       const content = {
         key: latin1(key),
         createRevision: type === 'put' ? (before?.createRevision ?? modRevision) : 0,
@@ -40,7 +41,7 @@ export class TestHistory extends History {
         value: latin1(value ?? ''),
         lease: NO_LEASE,
       };
-      this.append(content, key.length, this.keys.add(slot, content));
+      this.append(content, key.length, this.#index.append(this.#index.newest(content.key), content, 0));
     }
     this.revisions.commit();
     this.#written.push(changes);
