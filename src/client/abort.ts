@@ -34,28 +34,49 @@ export function onAbort(signal: AbortSignal | undefined, callback: () => void): 
   };
 }
 
+const checkKey = Symbol('check');
+
+interface CheckedSignal extends AbortSignal {
+  /** Undefined while it runs, because it may read the signal. */
+  [checkKey]?: (() => unknown) | undefined;
+}
+
+/** All signals share these functions. With functions of its own, V8 would give each a dictionary of properties. */
+const checkingProperties: PropertyDescriptorMap & ThisType<CheckedSignal> = {
+  [checkKey]: { writable: true },
+  aborted: {
+    get() {
+      return readAfterCheck(this, 'aborted');
+    },
+  },
+  reason: {
+    get() {
+      return readAfterCheck(this, 'reason');
+    },
+  },
+  throwIfAborted: {
+    value(): void {
+      if (this.aborted) throw this.reason;
+    },
+  },
+};
+
 /**
  * Makes a signal call `check`, which may abort it, before it reports its state. A timer alone would be late after a
  * blocked event loop.
  */
 export function checkOnRead(signal: AbortSignal, check: () => unknown): void {
-  let isChecking = false;
-  const read = (name: 'aborted' | 'reason'): unknown => {
-    if (!isChecking) {
-      isChecking = true;
-      check();
-      isChecking = false;
-    }
-    return Reflect.get(AbortSignal.prototype, name, signal);
-  };
-  const throwIfAborted = (): void => {
-    if (signal.aborted) throw signal.reason;
-  };
-  Object.defineProperties(signal, {
-    aborted: { get: () => read('aborted') },
-    reason: { get: () => read('reason') },
-    throwIfAborted: { value: throwIfAborted },
-  });
+  Object.defineProperties<CheckedSignal>(signal, checkingProperties)[checkKey] = check;
+}
+
+function readAfterCheck(signal: CheckedSignal, name: 'aborted' | 'reason'): unknown {
+  const check = signal[checkKey];
+  if (check !== undefined) {
+    signal[checkKey] = undefined;
+    check();
+    signal[checkKey] = check;
+  }
+  return Reflect.get(AbortSignal.prototype, name, signal);
 }
 
 function listen(signal: AbortSignal): Subscription {

@@ -73,8 +73,9 @@ import { Streams } from './transport/streams.ts';
 import { Tokens } from './transport/tokens.ts';
 import { type Codec, encodeValue, type KeyLike, type KeyRange, type ValueLike } from './values.ts';
 import { WatchStreamPool } from './watch/stream-pool.ts';
+import type { WatchOptions } from './watch/subscription.ts';
 import { View } from './watch/view.ts';
-import { Watch, type WatchOptions } from './watch/watch.ts';
+import { Watch } from './watch/watch.ts';
 
 export type { Instant } from './clock.ts';
 export type {
@@ -162,8 +163,9 @@ export { json } from './values.ts';
 export type { DeletionCause } from './watch/causes.ts';
 export type { Change } from './watch/changes.ts';
 export type { DeleteEvent, ProgressEvent, PutEvent, ResyncEvent, WatchEvent } from './watch/events.ts';
+export type { WatchOptions } from './watch/subscription.ts';
 export type { View } from './watch/view.ts';
-export type { Watch, WatchOptions } from './watch/watch.ts';
+export type { Watch } from './watch/watch.ts';
 
 type LockArguments = readonly [options?: LockOptions, callback?: (held: unknown) => unknown];
 

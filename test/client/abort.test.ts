@@ -1,7 +1,7 @@
 /** Tests that the abort utilities share one listener per signal and remove it when unused. */
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
-import { onAbort, unlessAborted } from '../../src/client/abort.ts';
+import { checkOnRead, onAbort, unlessAborted } from '../../src/client/abort.ts';
 
 const listeners = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length;
 
@@ -48,4 +48,14 @@ test('unlessAborted rejects with the abort reason and ignores a later rejection'
   await expect(waited).rejects.toBe(reason);
   fail(new Error('late'));
   await expect(unlessAborted(new Promise(() => {}), controller.signal)).rejects.toBe(reason);
+});
+
+test('each read of a checked signal runs its own check once, also through a proxy', () => {
+  const [late, other] = [new AbortController(), new AbortController()];
+  let checks = 0;
+  checkOnRead(late.signal, () => ++checks === 2 && !late.signal.aborted && late.abort('late'));
+  checkOnRead(other.signal, () => {});
+  expect([late.signal.aborted, other.signal.aborted, checks]).toEqual([false, false, 1]);
+  expect([new Proxy(late.signal, {}).reason, other.signal.aborted, checks]).toEqual(['late', false, 2]);
+  expect(() => late.signal.throwIfAborted()).toThrow('late');
 });

@@ -15,6 +15,7 @@ import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
 import { watchForDeletion } from '../watch/deletion.ts';
+import type { Subscription } from '../watch/subscription.ts';
 import type { AcquiredKey, QueueContext } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
@@ -59,7 +60,8 @@ export class Held implements AsyncDisposable {
   #abort: AbortController | undefined;
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
-  readonly #watchTimer: Timer | undefined;
+  #watchTimer: Timer | undefined;
+  #watch: Subscription | undefined;
   /** Ends the watch that the thread of `maxBlocked` has on the key. */
   readonly #stopThreadWatch: (() => void) | undefined;
   readonly #identity: Identity | undefined;
@@ -92,9 +94,9 @@ export class Held implements AsyncDisposable {
     if (this.#ended === undefined) {
       this.#stopThreadWatch = context.renewer.partner?.watchKey?.(acquired, (cause) => this.#onDeleted(cause));
     }
-    if (watchDelayMs === undefined) void this.#watchKey();
+    if (watchDelayMs === undefined) this.#watchKey();
     else if (this.#ended === undefined) {
-      this.#watchTimer = context.core.clock.after(watchDelayMs, () => void this.#watchKey());
+      this.#watchTimer = context.core.clock.after(watchDelayMs, () => this.#watchKey());
     }
   }
 
@@ -234,6 +236,11 @@ export class Held implements AsyncDisposable {
     return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
   }
 
+  /** @internal Aborts the signal, to tell the holder to stop. The lock is still held. */
+  interrupt(reason: unknown): void {
+    if (!this.lossSignal().aborted) this.#abort?.abort(reason);
+  }
+
   /** @internal Makes the end of the lock count as a loss, for a holder that stops before its lease has timed out. */
   giveUp(): void {
     this.#isGivenUp = true;
@@ -290,6 +297,7 @@ export class Held implements AsyncDisposable {
     this.#unsubscribe();
     this.#watchTimer?.cancel();
     this.#stopThreadWatch?.();
+    this.#watch?.close();
     this.#abort?.abort(this.#reason());
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
     const duration = elapsedMs(this.context.core.clock, this.#acquiredAt);
@@ -349,10 +357,11 @@ export class Held implements AsyncDisposable {
   }
 
   /** Notices when the key is deleted by an operator or another client, including before this call. */
-  #watchKey(): Promise<void> {
-    return watchForDeletion(this.context.watchPool, this.acquired, this.lossSignal(), (cause) =>
-      this.#onDeleted(cause),
-    );
+  #watchKey(): void {
+    this.#watchTimer = undefined;
+    this.checkForLoss();
+    if (this.#ended !== undefined) return;
+    this.#watch = watchForDeletion(this.context.watchPool, this.acquired, (cause) => this.#onDeleted(cause));
   }
 
   #onDeleted(cause: DeletionCause | undefined): void {

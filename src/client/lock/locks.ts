@@ -144,7 +144,8 @@ export class Locks {
     if (callback === undefined) return held;
     const { core } = this.#context;
     const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
-    return await runInScopes(scopes, () => held.run(callback));
+    // Not awaited, so that this call's variables are not kept for as long as the lock is held.
+    return runInScopes(scopes, () => held.run(callback));
   }
 
   async #acquireSeveral(call: LockCall, names: readonly string[]): Promise<HeldLocks | undefined> {

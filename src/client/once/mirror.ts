@@ -3,12 +3,12 @@
  * without a request that another has started a run. The copy can be late, so it only decides how long to wait; every
  * write follows a read.
  */
-import { withAnySignal } from '../abort.ts';
+import { onAbort } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import type { KeyValue } from '../kv/results.ts';
 import { decodeJobRecord, decodeScheduleValue, jobLockName, jobRecordKey, jobScheduleKey } from '../listing/jobs.ts';
-import { repeatInBackground } from '../repeat.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
+import { Subscription } from '../watch/subscription.ts';
 import { Watch } from '../watch/watch.ts';
 import type { JobState } from './record.ts';
 
@@ -17,6 +17,8 @@ export interface Observation {
   readonly state: JobState;
   readonly nowMs: number;
 }
+
+type Put = Pick<KeyValue, 'bytes' | 'modRevision'>;
 
 /** The copy is read again after this long, to notice deleted keys and corrected clocks. */
 const ageMsMax = 3_600_000;
@@ -34,7 +36,7 @@ export class JobMirror {
   #read: (Observation & { readonly at: Instant }) | undefined;
   #isValid = false;
   /** The latest puts since the last read began. */
-  #puts: { record?: KeyValue; schedule?: KeyValue } = {};
+  #puts: { record?: Put; schedule?: Put } = {};
   #change = new AbortController();
 
   /** `stop` ends the watches and every wait. */
@@ -86,25 +88,26 @@ export class JobMirror {
 
   /** Starts the watches, after the first read. */
   follow(): void {
-    void this.#follow('record', jobRecordKey(this.#name));
-    void this.#follow('schedule', jobScheduleKey(this.#name));
+    this.#follow('record', jobRecordKey(this.#name));
+    this.#follow('schedule', jobScheduleKey(this.#name));
   }
 
-  async #follow(which: 'record' | 'schedule', key: string): Promise<void> {
+  #follow(which: 'record' | 'schedule', key: string): void {
     const signal = this.#stop;
-    await repeatInBackground(this.#pool.core.clock, { signal, backoffMs: () => readIntervalMs }, async () => {
-      const from = (this.#read?.state.revision ?? 0n) + 1n;
-      try {
-        for await (const event of new Watch(this.#pool, key, { from, only: 'put', signal })) {
-          if (event.type === 'put') this.#puts[which] = event.kv;
-          else this.#isValid = false;
-          this.#change.abort(null);
-        }
-      } catch {
+    if (signal.aborted) return;
+    const options = { from: (this.#read?.state.revision ?? 0n) + 1n, only: 'put', signal } as const;
+    new Subscription(this.#pool, key, options, {
+      onEvent: (event) => {
+        if (event.type === 'put') this.#puts[which] = copyPut(event.kv);
+        else this.#isValid = false;
+        this.#change.abort(null);
+      },
+      onEnd: (how) => {
+        if (how === 'closed') return;
         // A read reports an error that would stop the job too, long before its next run.
         this.invalidate();
-      }
-      return 'failed';
+        void sleep(this.#pool.core.clock, readIntervalMs, signal).then(() => this.#follow(which, key));
+      },
     });
   }
 
@@ -114,15 +117,19 @@ export class JobMirror {
     const [start, end] = [readClocks(clock), new AbortController()];
     const ageMs = this.#read === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#read.at);
     const totalMs = Math.min(ms, ageMsMax - ageMs);
-    await withAnySignal([this.#stop, this.#change.signal, end.signal], async (signal) => {
-      const time = async (): Promise<void> => {
-        for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
-          await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
-        }
-      };
-      const finish = (): void => end.abort(null);
-      await Promise.all([time().finally(finish), wait?.(signal).finally(finish)]);
-    });
+    const { signal } = end;
+    const finish = (): void => end.abort(null);
+    const unsubscribes = [this.#stop, this.#change.signal].map((each) => onAbort(each, finish));
+    const time = async (): Promise<void> => {
+      for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
+        await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
+      }
+    };
+    try {
+      await (wait === undefined ? time() : Promise.all([time().finally(finish), wait(signal).finally(finish)]));
+    } finally {
+      for (const unsubscribe of unsubscribes) unsubscribe();
+    }
   }
 
   /** Waits until the lock that `state` shows may be free. A holder that crashes writes nothing, but its key ends. */
@@ -141,4 +148,9 @@ export class JobMirror {
     });
     if (!change.aborted) this.invalidate();
   }
+}
+
+/** An event's bytes are part of a buffer of the connection, which they would keep in memory until the next run. */
+function copyPut({ bytes, modRevision }: KeyValue): Put {
+  return { bytes: new Uint8Array(bytes), modRevision };
 }

@@ -10,7 +10,7 @@ export class TimeZone {
 
   /** Throws a `RangeError` if the name is unknown. */
   constructor(name: string) {
-    const format = new Intl.DateTimeFormat('en', { timeZone: name, timeZoneName: 'longOffset' });
+    const format = formats.get(name) ?? new Intl.DateTimeFormat('en', { timeZone: name, timeZoneName: 'longOffset' });
     this.name = format.resolvedOptions().timeZone;
     this.#format = formats.get(this.name) ?? format;
     formats.set(this.name, this.#format);

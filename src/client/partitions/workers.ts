@@ -4,7 +4,7 @@
  * Invariants: F15 (no partition has two owners), V19 (all partitions are owned, in equal shares).
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { checkOnRead, isAbortOf, onAbort } from '../abort.ts';
+import { isAbortOf, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import type { Clock } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -94,7 +94,7 @@ export class Workers {
    * continues from the failures in other instances, or a partition that fails everywhere would circle at full speed.
    * An instance without failures of its own is likely to succeed, so it skips the first pause.
    */
-  async #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<void> {
+  #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<unknown> {
     const { core, locks, request, health } = this.#context;
     let lastError: unknown;
     const report = (error: unknown): void => {
@@ -108,7 +108,7 @@ export class Workers {
     const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
     const run = (): Promise<unknown> =>
       locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal, report));
-    await repeatInBackground(core.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, async () => {
+    return repeatInBackground(core.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, async () => {
       skipsPause = false;
       await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
         // The callback's signal has told of a loss.
@@ -122,18 +122,15 @@ export class Workers {
   /** Never rejects. */
   async #call(partition: number, held: Held, stop: AbortSignal, report: (error: unknown) => void): Promise<void> {
     const { core, request, callback } = this.#context;
-    const ended = new AbortController();
-    const { signal } = ended;
-    const unsubscribe = onAbort(stop, () => ended.abort(stop.reason));
-    onAbort(held.signal, () => ended.abort(held.signal.reason));
-    checkOnRead(signal, () => held.held());
+    const { signal } = held;
+    const unsubscribe = onAbort(stop, () => held.interrupt(stop.reason));
     let cancelReport = (): void => {};
     const stopTiming = onAbort(signal, () => {
       const timer = core.clock.after(slowStopMs, () => report(slowStopError()), 'background');
       cancelReport = () => timer.cancel();
     });
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
-    const work = (): unknown => this.#callbacks.run(true, callback, createContext(partition, held, signal));
+    const work = (): unknown => this.#callbacks.run(true, callback, createContext(partition, held));
     try {
       if (!signal.aborted) await trace(traces.partition, message, work);
       if (!signal.aborted) throw invalidArgument('the callback returned, but must run until its signal aborts');
@@ -145,10 +142,10 @@ export class Workers {
   }
 }
 
-function createContext(partition: number, held: Held, signal: AbortSignal): PartitionContext {
+function createContext(partition: number, held: Held): PartitionContext {
   return {
     partition,
-    signal,
+    signal: held.signal,
     token: held.token,
     held: () => held.held(),
     get guard(): Guard {

@@ -1,8 +1,9 @@
 /** Waits for the deletion of a key that a holder has created. */
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from './causes.ts';
+import type { WatchEvent } from './events.ts';
 import type { WatchStreamPool } from './stream-pool.ts';
-import { Watch } from './watch.ts';
+import { Subscription } from './subscription.ts';
 
 export interface HeldKey {
   /** With the client's namespace. */
@@ -13,22 +14,27 @@ export interface HeldKey {
   readonly revision: bigint;
 }
 
-/** Calls `onDeleted` if the key is deleted, also before this call. Never rejects. */
-export async function watchForDeletion(
+/**
+ * Calls `onDeleted` if the key is deleted, also before this call, until the result is closed. If the watch is not
+ * permitted, the lease still protects the holder.
+ */
+export function watchForDeletion(
   pool: WatchStreamPool,
   { key, token, revision }: HeldKey,
-  signal: AbortSignal,
   onDeleted: (cause: DeletionCause | undefined) => void,
-): Promise<void> {
-  const options = { from: revision + 1n, only: 'delete', signal } as const;
-  try {
-    for await (const event of new Watch(pool, withoutNamespace(key, pool.core.namespace), options)) {
-      if (event.type === 'delete') return onDeleted(event.cause);
-      if (event.type === 'resync' && !event.items.some((kv) => kv.createRevision === token)) {
-        return onDeleted(undefined);
-      }
-    }
-  } catch {
-    // The watch is not permitted, or the client is closed. The lease still protects the holder.
-  }
+): Subscription {
+  // The application's listeners then run in the holder's asynchronous context, and not while a response is handled.
+  const { promise, resolve } = Promise.withResolvers<DeletionCause | undefined>();
+  void promise.then((cause) => {
+    if (subscription.hasEnded) return;
+    subscription.close();
+    onDeleted(cause);
+  });
+  const onEvent = (event: WatchEvent): void => {
+    if (event.type === 'delete') resolve(event.cause);
+    else if (event.type === 'resync' && !event.items.some((kv) => kv.createRevision === token)) resolve(undefined);
+  };
+  const options = { from: revision + 1n, only: 'delete' } as const;
+  const subscription = new Subscription(pool, withoutNamespace(key, pool.core.namespace), options, { onEvent });
+  return subscription;
 }

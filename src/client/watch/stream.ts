@@ -10,7 +10,7 @@ import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import { decodeWatchResponse } from './causes.ts';
 import type { WatchServer } from './position.ts';
 
-/** A watch, as its stream sees it. `Watch` and leasectl's `RawWatcher` implement it. Its methods must not throw. */
+/** A watch, as its stream sees it. `Subscription` and leasectl's `RawWatcher` implement it. No method may throw. */
 export interface Subscriber {
   /** Returns the request that creates the watch at its current position. */
   request(server: WatchServer): Sparse<WatchCreateRequest>;

@@ -318,7 +318,13 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H32',
     what: 'a signal that was taken earlier does not check the clock',
-    edits: [edit('src/client/abort.ts', "aborted: { get: () => read('aborted') },", '')],
+    edits: [
+      edit(
+        'src/client/abort.ts',
+        "readAfterCheck(this, 'aborted')",
+        "Reflect.get(AbortSignal.prototype, 'aborted', this)",
+      ),
+    ],
     caughtBy: ['F7'],
     searches,
   },

@@ -20,8 +20,8 @@ export const partitionMutants: readonly Mutant[] = [
     ['F15'],
     edit(
       workers,
-      'checkOnRead(signal, () => held.held());',
-      'onAbort(signal, () => void held[Symbol.asyncDispose]());',
+      'const { signal } = held;',
+      'const { signal } = held;\n    onAbort(signal, () => void held[Symbol.asyncDispose]());',
     ),
   ),
   mutant(

@@ -9,6 +9,7 @@ import type { Clock } from '../../clock.ts';
 import type { LeaseError } from '../../errors.ts';
 import { type HeldKey, watchForDeletion } from '../../watch/deletion.ts';
 import { WatchStreamPool } from '../../watch/stream-pool.ts';
+import type { Subscription } from '../../watch/subscription.ts';
 import type { LeaseContext } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LeaseListener, TrackedLease } from '../tracked-lease.ts';
@@ -74,16 +75,14 @@ export class LeaseKeeper implements RenewalPartner {
   }
 
   #watch(serial: number, held: HeldKey): void {
-    const stop = new AbortController();
+    let watch: Subscription | undefined;
     const timer = this.#clock.after(watchDelayMs, () => {
-      void watchForDeletion(this.#watchPool, held, stop.signal, (cause) =>
-        this.#port.send({ type: 'deleted', serial, cause }),
-      );
+      watch = watchForDeletion(this.#watchPool, held, (cause) => this.#port.send({ type: 'deleted', serial, cause }));
     });
     this.#watches.set(serial, () => {
       this.#watches.delete(serial);
       timer.cancel();
-      stop.abort();
+      watch?.close();
     });
   }
 
