@@ -10,7 +10,7 @@ import { type ClientTarget, startTarget } from './target.ts';
 
 /** Lower them when a change saves memory. A partition's includes the listener and the promise of its callback. */
 const partitionBytesMax = 11_500;
-const scheduleBytesMax = 17_000;
+const scheduleBytesMax = 14_000;
 const count = 1_000;
 
 let target: ClientTarget;

@@ -16,6 +16,12 @@ const firstMs = 0;
 /** No change of the clocks is larger, and no two are closer. */
 const dayMs = 86_400_000;
 
+type Pattern = readonly [local: LocalCron, matchesEveryHour: boolean];
+
+/** A parsed expression takes 3 kB, so schedules with the same expression share it. */
+const patterns = new Map<string, Pattern>();
+const patternsMax = 256;
+
 /** Reads what a user gives. Calls `reject` with the mistake if it is invalid, or may mean other times to its author. */
 export function parseCron(expression: string, timeZone: string, reject: (mistake: string) => never): Cron {
   const dialect = describeDialect(withSingleSpaces(expression));
@@ -48,8 +54,8 @@ export class Cron {
     }
     const quoted = JSON.stringify(expression);
     try {
-      this.#matchesEveryHour = new CronPattern(this.expression, undefined, { mode }).hour.every(Boolean);
-      this.#local = new LocalCron(this.expression, { mode, utcOffset: 0 });
+      if (patterns.size >= patternsMax) patterns.clear();
+      [this.#local, this.#matchesEveryHour] = patterns.getOrInsertComputed(this.expression, parsePattern);
     } catch (error) {
       const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
       // croner's message for a wrong number of fields offers a seventh.
@@ -115,6 +121,11 @@ export class Cron {
     if (found !== null) return found.getTime();
     throw invalidArgument(`the cron expression "${this.expression}" has no further time; check the clocks`);
   }
+}
+
+function parsePattern(expression: string): Pattern {
+  const matchesEveryHour = new CronPattern(expression, undefined, { mode }).hour.every(Boolean);
+  return [new LocalCron(expression, { mode, utcOffset: 0 }), matchesEveryHour];
 }
 
 function withSingleSpaces(expression: string): string {
