@@ -42,6 +42,9 @@ const always = Number.POSITIVE_INFINITY;
 const routineMessages =
   /^(serving|published|ready to serve|empty data directory|first formation|(the )?first start|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
 
+/** Slow requests have causes of their own. */
+const slowMessages = /^(apply request took too long|request stats)$/;
+
 /** The words for the beginning and the end of each kind of problem. Those of a link are followed by its observers. */
 const problemTexts: ReadonlyMap<unknown, readonly [begun: string, ended: string, isLink?: true]> = new Map([
   ['unreachable', ['is unreachable from', 'is reachable again from', true]],
@@ -66,7 +69,7 @@ export function toSentence(line: Line): Sentence | undefined {
   if (routineMessages.test(line.message)) return undefined;
   // A member that stops or starts is followed by an election, by reports about its links, and by its catching up.
   const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
-  if (ofMembers !== undefined) return { ...ofMembers, origin: 'members' };
+  if (ofMembers !== undefined) return slowMessages.test(line.message) ? ofMembers : { ...ofMembers, origin: 'members' };
   return describeChange(line) ?? describeAudit(line) ?? quote(line);
 }
 
@@ -83,7 +86,9 @@ function describeAudit({ message, fields, source, member }: Line): Sentence | un
   const details = Object.entries(object)
     .map(([name, value]) => `${name}: ${format(name, String(value))}`)
     .join('; ');
-  return { topic: text + details, windowMs: repeatWindowMs, text: () => text, details };
+  // The page may also observe the holder's loss.
+  const origin = message === 'unlock' && { origin: `unlock ${object['key']}` };
+  return { topic: text + details, windowMs: repeatWindowMs, text: () => text, details, ...origin };
 }
 
 function describeLeader({ message, fields: { term, after, why }, member }: Line): Sentence | undefined {

@@ -4,7 +4,7 @@ import { parseJobKey } from '../../client/listing/jobs.ts';
 import { parsePartitionKey } from '../../client/listing/partition-keys.ts';
 import { parseLockKey } from '../../proto/lock-key.ts';
 import type { ClusterEvent } from './events.ts';
-import { capitalize, formatId, formatList, formatQuantity, formatTtl, shorten } from './format.ts';
+import { formatId, formatList, formatQuantity, formatTtl, shorten } from './format.ts';
 import { href } from './route.ts';
 import { shownName } from './scope.ts';
 
@@ -49,7 +49,7 @@ export function isLockKey(key: string, leaseId: string): boolean {
 
 /** Returns undefined unless the key's last value says that its holder lost the lock. */
 export function describeRecordedLoss({ unlockedBy, maxHoldMs, lost }: Identity): string | undefined {
-  if (unlockedBy !== undefined) return `${capitalize(shorten(unlockedBy))} unlocked it.`;
+  if (unlockedBy !== undefined) return `It was unlocked by ${shorten(unlockedBy)}.`;
   if (maxHoldMs !== undefined) return `It exceeded its maximum hold time of ${formatTtl(maxHoldMs)}.`;
   return lost === true ? 'It could not renew its lease in time.' : undefined;
 }
@@ -73,13 +73,14 @@ export function describeLoss(loss: Loss): ClusterEvent | undefined {
     parts.length === 0
       ? `A lease with ${subject}${keys.length > 0 && keyCount > 1 ? ` and ${keyCount - 1} more` : ''} expired.`
       : `${who || 'A client'} lost ${formatList([...new Set(parts.map((part) => part.text))])}.`;
-  const { host, pid } = identities[0] ?? {};
+  const { host, pid, unlockedBy } = identities[0] ?? {};
+  const process = host === undefined ? renewer?.address : `${host} ${pid}`;
   return {
     atMs,
     level: 'warn',
     text,
     details: details.filter(Boolean).join(' '),
-    origin: host === undefined ? renewer?.address : `${host} ${pid}`,
+    origin: unlockedBy === undefined ? process : `unlock ${keys[0]}`,
     href: parts[0]?.href ?? href('why', { name: formatId(id) }),
   };
 }

@@ -136,8 +136,9 @@ describe('the console during an incident', () => {
     await open('leases');
     await expectText('#leases', 'b8\n');
     await expect.poll(() => page.locator('#leases a').allInnerTexts()).not.toContain('b8');
-    await expectEvent('unlocked it');
-    expect(await eventsWith('b8', 'li.level-warn')).toEqual([]);
+    await expectEvent('It was unlocked by');
+    expect(await page.locator('#events li', { hasText: 'stuck' }).count()).toBe(1);
+    expect(await eventsWith('lease b8')).toEqual([]);
   });
 
   test('the death of an instance with 32 partitions is one event', async () => {

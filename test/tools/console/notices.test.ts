@@ -92,8 +92,7 @@ test('a long hold, a hung run and a job without instances are notices, which the
   const waiter = client.lock('invoice/42');
   waiter.catch(ignore);
   await client.lock('without-waiters');
-  await client.election('scheduler').campaign('a');
-  Promise.resolve(client.election('scheduler').campaign('b')).catch(ignore);
+  for (const value of ['a', 'b']) client.election('scheduler').lead(value, {}, hang).catch(ignore);
   let runs = 0;
   const cron = '*/2 * * * * *';
   await client.schedule('sync/hung', { cron, onError: ignore }, (run) => (runs++ === 0 ? hang(run) : undefined));
@@ -109,6 +108,7 @@ test('a long hold, a hung run and a job without instances are notices, which the
       'The job import is running for long',
       'The lock invoice/42 is held for long while others wait',
     ]);
+  await expectText('#locks tr:has-text("scheduler") [data-title=Held]', '1 min');
   await checkLayouts(page, 'problems');
   for (const title of ['invoice/42', 'sync/hung', 'import']) {
     await notice(title).getByRole('button', { name: /^End/ }).press('Enter');

@@ -1,6 +1,7 @@
 /** The frame of the page: the header, the notices, the navigation, and the view that the address names. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { leasectl } from '../actions.ts';
 import { type ClusterStatus, type ExpiringLeases, fetchExpiringLeases, isSignedIn } from '../api.ts';
 import { findLeader } from '../availability.ts';
 import { connection, leave, toggleForm, togglePause } from '../connection.ts';
@@ -147,7 +148,8 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   const events = useMemo(() => log.update(status), [status]);
   const ofWork = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
   const { notice, isConnected } = connection;
-  const ofCluster = [...(notice === undefined ? [] : [notice]), ...(isConnected ? clusterNotices(status) : [])];
+  const ofMembers = notice === undefined ? [] : [{ ...notice, ...(notice.steps && { command: leasectl('doctor') }) }];
+  const ofCluster = [...ofMembers, ...(isConnected ? clusterNotices(status) : [])];
   // During an outage every job becomes overdue, and no remedy works.
   const notices = notice?.severity === 'outage' ? ofCluster : [...ofCluster, ...ofWork];
   const subject = href(route.view, { name: route.name, namespace: route.namespace });

@@ -16,6 +16,7 @@ const shownMax = 5;
 
 export function Overview({ survey, events, isWell }: ViewProps): JSX.Element {
   const { data } = survey;
+  const isEmpty = data?.isComplete === true && data.locks.length + data.jobs.length + data.groups.length === 0;
   return (
     <>
       <h1 class="unseen">Overview</h1>
@@ -27,7 +28,7 @@ export function Overview({ survey, events, isWell }: ViewProps): JSX.Element {
       )}
       {data?.isComplete === false && <p class="hint">{incompleteText}</p>}
       {data === undefined && <Section title="Locks, jobs and partitions" reading={survey} />}
-      {data?.isComplete && data.locks.length + data.jobs.length + data.groups.length === 0 && <Welcome />}
+      {isEmpty && (isWell ? <Welcome /> : <p class="empty">No lock, job or partition is in use.</p>)}
       <Excerpt kind={lockKind} view="locks" survey={survey} />
       <Excerpt kind={jobKind} view="jobs" survey={survey} />
       <Excerpt kind={groupKind} view="partitions" survey={survey} />
