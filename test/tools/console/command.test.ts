@@ -94,6 +94,9 @@ describe.for(Object.keys(browsers))('in %s', { timeout: 180_000 }, (name) => {
     await expect.poll(page.text).toMatch(/\ba is not responding.*after-a/s);
     await page.reload();
     await expect.poll(page.text).toMatch(/2 of 3 members responding.*after-a/s);
+    await page.open(`${url}#/lock?name=billing/invoice/42`);
+    await expect.poll(page.text).toMatch(/--cluster-file=\S+billing\/client.json unlock --token=\d+ invoice\/42/);
+    expect(await page.text()).not.toContain('unreachable from this browser');
     await cluster.kill('b');
     await expect.poll(page.text).toContain('1 of 3 members responding');
     for (const each of ['a', 'b']) cluster.start(each);
