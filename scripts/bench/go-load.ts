@@ -20,6 +20,13 @@ export interface TimedLoad {
   readonly pids: readonly number[];
 }
 
+/** Measures this call once for each lease. */
+export interface LeaseCallLoad extends Pick<TimedLoad, 'clients' | 'pids'> {
+  readonly kind: 'grant' | 'timeToLive' | 'revoke';
+  readonly leases: number;
+  readonly ttlSeconds: number;
+}
+
 interface BulkLoad {
   readonly kind: 'fill' | 'massExpiry';
   readonly leases: number;
@@ -29,7 +36,9 @@ interface BulkLoad {
 
 export type ExpiryDelays = Readonly<Record<'early' | 'lateMsMedian' | 'lateMsMax' | 'renewalMs', number>>;
 
-interface Results extends Record<TimedLoad['kind'], Sample & { readonly errors: number; readonly firstError: string }> {
+type Measured = Sample & { readonly errors: number; readonly firstError: string };
+
+interface Results extends Record<(TimedLoad | LeaseCallLoad)['kind'], Measured> {
   readonly fill: null;
   readonly massExpiry: ExpiryDelays;
 }
@@ -49,7 +58,7 @@ const folder = fileURLToPath(new URL('go', import.meta.url));
 const timeoutMs = 300_000;
 
 /** Rejects with `MissingPrerequisite` if the program cannot be built. */
-export async function runGoLoad<Spec extends Connections & (TimedLoad | BulkLoad)>(
+export async function runGoLoad<Spec extends Connections & (TimedLoad | LeaseCallLoad | BulkLoad)>(
   spec: Spec,
 ): Promise<Results[Spec['kind']]> {
   const requires = [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`];

@@ -3,8 +3,17 @@ import { readFileSync } from 'node:fs';
 
 /** Resident memory of a process in MiB; 0 without /proc. */
 export function residentMib(pid: number): number {
+  return readStatusMib(pid, 'VmRSS');
+}
+
+/** Like `residentMib`, without the pages of files, which processes share and the kernel can drop. */
+export function privateMib(pid: number): number {
+  return readStatusMib(pid, 'RssAnon');
+}
+
+function readStatusMib(pid: number, field: string): number {
   try {
-    const found = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'));
+    const found = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'latin1'));
     return Number(found?.[1] ?? 0) / 1024;
   } catch {
     return 0;

@@ -5,9 +5,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+import { metric } from '../../cluster/launcher/member-process.ts';
 import { withLeasehold } from '../../scripts/bench/clusters.ts';
 import { renderChart } from '../../scripts/bench/compare/chart.ts';
 import { comparisonTable } from '../../scripts/bench/compare/figures.ts';
+import { runGoLoad } from '../../scripts/bench/go-load.ts';
 import { runScenario } from '../../scripts/bench/late/scenario.ts';
 import { expireTogether } from '../../scripts/bench/mass-expiry.ts';
 import { parseOptions } from '../../scripts/bench/options.ts';
@@ -19,10 +21,21 @@ test.each([
   ['failover --rounds=1', 2],
   ['power --target=leasehold --busy=0', 1],
   ['capacity --only=watchers --watchers=20 --millis=50', 3],
-])('%s prints its table', { timeout: 120_000 }, async (line, rows) => {
+  ['stock --target=leasehold --only=footprint --rounds=1', 3],
+])('%s prints its table', { timeout: 300_000 }, async (line, rows) => {
   const args = ['--import=tsx', 'scripts/bench.ts', ...line.split(' ')];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root });
   expect(stdout.match(/^\| [^|]+ \| \d/gm)).toHaveLength(rows);
+});
+
+test('each lease call is measured once for each lease, and no lease is left', { timeout: 300_000 }, async () => {
+  await withLeasehold(1, async (cluster) => {
+    const load = { endpoints: cluster.endpoints, connections: 1, clients: 3, leases: 40, ttlSeconds: 600, pids: [] };
+    for (const kind of ['grant', 'timeToLive', 'revoke'] as const) {
+      expect(await runGoLoad({ ...load, kind })).toMatchObject({ operations: 40, errors: 0 });
+      expect(await metric(await cluster.leader(), 'lease_active')).toBe(0);
+    }
+  });
 });
 
 const round = (operations) => ({ operations, seconds: 1, msMedian: 1, msP99: 2, memberCpuSeconds: 1, memoryMib: 90 });
@@ -38,8 +51,8 @@ test('the chart compares each row by its own figure, and its scale includes the 
   const rounds = { leasehold: [{ ...round(300), msMedian: 2 }], etcd: [round(100)] };
   const results = ['latency', 'cpu'].map((compareBy) => ({ name: compareBy, compareBy, rounds }));
   const idle = [
-    { target: 'leasehold', cpuPercent: 1, memoryMib: 100 },
-    { target: 'etcd', cpuPercent: 2, memoryMib: 30 },
+    { target: 'leasehold', cpuPercent: 1, memoryMib: 100, privateMib: 40 },
+    { target: 'etcd', cpuPercent: 2, memoryMib: 30, privateMib: 10 },
   ];
   const svg = renderChart(results, idle, 'etcd');
   expect(svg.match(/(?<=>)[\d.]+(?=<)/g)).toEqual(['0.50', '3.0', '3.0', '2.0', '0.30']);

@@ -4,10 +4,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Options, select, UsageError } from '../options.ts';
-import { cpuSeconds, residentMib } from '../process-stats.ts';
+import { cpuSeconds, privateMib, residentMib } from '../process-stats.ts';
 import { progress } from '../report.ts';
 import { renderChart } from './chart.ts';
 import { type Comparison, comparisonTable, type IdleUsage, idleTable, type Round, type Sample } from './figures.ts';
+import { type FootprintLoad, measureFootprint } from './footprint.ts';
 
 export interface Workload extends Pick<Comparison, 'compareBy'> {
   /** Overrides --rounds. */
@@ -18,19 +19,24 @@ export interface Workload extends Pick<Comparison, 'compareBy'> {
 interface Suite {
   readonly workloads: Readonly<Record<string, Workload>>;
   prepare(cluster: Cluster): Promise<void>;
+  readonly footprint: FootprintLoad;
 }
 
 const idleSettleSeconds = 30;
 const idleSeconds = 15;
 const memoryPollMs = 250;
 
-/** Returns the results as Markdown. All workloads use the same clusters, in order. */
-export async function compare({ workloads, prepare }: Suite, options: Options): Promise<string> {
+/** Returns the results as Markdown. All workloads use the same clusters, in order. The footprint has its own. */
+export async function compare({ workloads, prepare, footprint }: Suite, options: Options): Promise<string> {
   const { target, only, rounds, security, svg } = options;
   if (svg !== '' && target !== 'both') throw new UsageError('--svg needs --target=both');
-  const names = select(['idle', ...Object.keys(workloads)], only);
+  const names = select(['idle', ...Object.keys(workloads), 'footprint'], only);
   const { targets, etcd } = prepareTargets(target);
-  return await withFreshClusters(targets, { tls: security === 'tls' }, async (clusters) => {
+  // Node.js would load these certificates at every start, and none of the processes needs them.
+  delete process.env['NODE_EXTRA_CA_CERTS'];
+  const network = { tls: security === 'tls' };
+  const tables: string[] = [];
+  await withFreshClusters(targets, network, async (clusters) => {
     for (const cluster of clusters) await prepare(cluster);
     const idle = names.includes('idle') ? await Promise.all(clusters.map(measureIdle)) : [];
     const results: Comparison[] = [];
@@ -38,10 +44,13 @@ export async function compare({ workloads, prepare }: Suite, options: Options): 
       if (names.includes(name)) results.push(await alternate(name, workload, clusters, workload.rounds ?? rounds));
     }
     if (svg !== '') writeFileSync(svg, renderChart(results, idle, etcd));
-    const tables = idle.length > 0 ? [idleTable(idle)] : [];
+    if (idle.length > 0) tables.push(idleTable(idle));
     if (results.length > 0) tables.push(comparisonTable(results, targets));
-    return tables.join('\n');
   });
+  if (names.includes('footprint')) {
+    tables.push(await withFreshClusters(targets, network, (clusters) => measureFootprint(clusters, footprint, rounds)));
+  }
+  return tables.join('\n');
 }
 
 async function measureIdle({ target, pids }: Cluster): Promise<IdleUsage> {
@@ -50,7 +59,12 @@ async function measureIdle({ target, pids }: Cluster): Promise<IdleUsage> {
   const cpuBefore = cpuSeconds(pids);
   await sleep(idleSeconds * 1_000);
   const cpuPercent = (100 * (cpuSeconds(pids) - cpuBefore)) / idleSeconds / pids.length;
-  return { target, cpuPercent, memoryMib: Math.max(...pids.map(residentMib)) };
+  return {
+    target,
+    cpuPercent,
+    memoryMib: Math.max(...pids.map(residentMib)),
+    privateMib: Math.max(...pids.map(privateMib)),
+  };
 }
 
 async function alternate(

@@ -31,6 +31,8 @@ export interface IdleUsage {
   readonly cpuPercent: number;
   /** The largest resident set of any member. */
   readonly memoryMib: number;
+  /** The largest private memory of any member. */
+  readonly privateMib: number;
 }
 
 type Figure = (round: Round) => number;
@@ -83,6 +85,6 @@ export function comparisonTable(results: readonly Comparison[], targets: readonl
 }
 
 export function idleTable(idle: readonly IdleUsage[]): string {
-  const rows = idle.map(({ target, cpuPercent, memoryMib }) => [target, cpuPercent, memoryMib]);
-  return table(['Idle member', 'CPU %', 'Memory MiB'], rows);
+  const rows = idle.map(({ target, cpuPercent, memoryMib, privateMib }) => [target, cpuPercent, memoryMib, privateMib]);
+  return table(['Idle member', 'CPU %', 'Memory MiB', 'Private MiB'], rows);
 }

@@ -6,12 +6,13 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { goPrograms } from '../../compat/go-module.ts';
 import type { Cluster } from '../clusters.ts';
-import { runGoLoad, type TimedLoad } from '../go-load.ts';
+import { type LeaseCallLoad, runGoLoad, type TimedLoad } from '../go-load.ts';
 import type { Benchmark } from '../options.ts';
 import { cpuSeconds } from '../process-stats.ts';
 import { progress } from '../report.ts';
 import { compare, type Workload } from './compare.ts';
 import type { Sample } from './figures.ts';
+import type { FootprintLoad } from './footprint.ts';
 
 const tool = 'go.etcd.io/etcd/v3/tools/benchmark';
 const toolVersion = 'v3.7.3';
@@ -41,6 +42,12 @@ const workloads: Readonly<Record<string, Workload>> = {
   'put, 1 client, first 300': { ...toolWorkload(singlePut, 300), rounds: 1 },
   'put, 1 client, next 4,000': { ...toolWorkload(singlePut, 4_000), rounds: 1 },
   'put, 1 client, warm': toolWorkload(singlePut, 2_000),
+  'lease grant, 1 client': leaseWorkload('grant', 1, 2_000),
+  'lease time to live, 1 client': leaseWorkload('timeToLive', 1, 3_000),
+  'lease revoke, 1 client': leaseWorkload('revoke', 1, 2_000),
+  'lease grant, 1,000 clients': leaseWorkload('grant', 1_000, 30_000),
+  'lease time to live, 1,000 clients': leaseWorkload('timeToLive', 1_000, 30_000),
+  'lease revoke, 1,000 clients': leaseWorkload('revoke', 1_000, 30_000),
   'put, 10 clients': toolWorkload(`${put} --conns=10 --clients=10`, 8_000),
   'put, 1,000 clients': toolWorkload(`${put} --conns=100 --clients=1000`, 30_000),
   'linearizable read, 1 client': toolWorkload(`${read} --conns=1 --clients=1`, 3_000),
@@ -56,10 +63,20 @@ const workloads: Readonly<Record<string, Workload>> = {
   ),
 };
 
+const footprint: FootprintLoad = {
+  runCommand(cluster) {
+    const [file = '', ...args] = cluster.target === 'etcd' ? ['etcdctl'] : [process.execPath, leasectl];
+    const flags = connectionFlags({ ...cluster, endpoints: cluster.endpoints.slice(0, 1) });
+    return promisify(execFile)(file, [...args, ...flags, 'put', 'a', 'b']);
+  },
+  putMany: (cluster, count) =>
+    runBenchmark(cluster, ['put', '--key-space-size=1000', '--conns=20', '--clients=200', `--total=${count}`]),
+};
+
 export const stock: Benchmark = {
-  summary: "throughput, latency, CPU and memory with etcd's benchmark tool and Go client (needs Go)",
+  summary: "throughput, latency, CPU, memory and start times with etcd's benchmark tool and Go client (needs Go)",
   defaults: { target: 'both', security: 'none', rounds: 3, only: '', svg: '' },
-  run: (options) => compare({ workloads, prepare }, options),
+  run: (options) => compare({ workloads, prepare, footprint }, options),
 };
 
 /** Puts the key to read. With TLS, it also enables authentication. */
@@ -86,11 +103,21 @@ function renewalWorkload(clients: number, leasesEach: number): Workload {
   return { measure: (cluster) => runGoClient(cluster, { kind: 'renewals', ...load }) };
 }
 
-async function runGoClient(cluster: Cluster, load: Omit<TimedLoad, 'pids'>): Promise<Sample> {
+/** Ten clients share a connection, as in the other rows, but there is at least one to each member. */
+function leaseWorkload(kind: LeaseCallLoad['kind'], clients: number, leases: number): Workload {
+  const load = { kind, clients, leases, ttlSeconds: 600 };
+  return { measure: (cluster) => runGoClient(cluster, load, Math.max(cluster.endpoints.length, clients / 10)) };
+}
+
+async function runGoClient(
+  cluster: Cluster,
+  load: Omit<TimedLoad, 'pids'> | Omit<LeaseCallLoad, 'pids'>,
+  connections = load.clients,
+): Promise<Sample> {
   const { certificate, pids } = cluster;
   const credentials = certificate && { ...certificate.paths, user, password };
   const endpoints = clientUrls(cluster);
-  const result = await runGoLoad({ ...load, connections: load.clients, endpoints, pids, credentials });
+  const result = await runGoLoad({ ...load, connections, endpoints, pids, credentials });
   if (result.errors > 0) reportErrors(cluster, `${result.errors}, the first with ${result.firstError}`);
   return result;
 }
@@ -111,17 +138,25 @@ async function retryOnEtcd(cluster: Cluster, measure: () => Promise<Sample>, att
   }
 }
 
-async function runTool(cluster: Cluster, args: string, operations: number): Promise<Sample> {
-  const folder = await goPrograms('benchmark', {
-    requires: [`go.etcd.io/etcd/v3@${toolVersion}`],
-    programs: { benchmark: tool },
-  });
-  const login = cluster.certificate ? [`--user=${user}:${password}`] : [];
-  const argv = ['--precise', ...connectionFlags(cluster), ...login, ...args.split(' '), `--total=${operations}`];
-  const cpuBefore = cpuSeconds(cluster.pids);
-  const { stdout } = await promisify(execFile)(join(folder, 'benchmark'), argv, { timeout: timeoutMs });
+function buildTool(): Promise<string> {
+  return goPrograms('benchmark', { requires: [`go.etcd.io/etcd/v3@${toolVersion}`], programs: { benchmark: tool } });
+}
+
+/** Returns the tool's output. */
+async function runBenchmark(cluster: Cluster, args: readonly string[]): Promise<string> {
+  const program = join(await buildTool(), 'benchmark');
+  const { stdout } = await promisify(execFile)(program, [...connectionFlags(cluster), ...args], { timeout: timeoutMs });
   const [, errors] = stdout.split(/Error distribution:?/);
   if (errors !== undefined) reportErrors(cluster, errors.trim());
+  return stdout;
+}
+
+async function runTool(cluster: Cluster, args: string, operations: number): Promise<Sample> {
+  // The first build takes minutes, in which the members' CPU time must not be counted.
+  await buildTool();
+  const login = cluster.certificate ? [`--user=${user}:${password}`] : [];
+  const cpuBefore = cpuSeconds(cluster.pids);
+  const stdout = await runBenchmark(cluster, ['--precise', ...login, ...args.split(' '), `--total=${operations}`]);
   const figure = (label: string): number => {
     const value = Number(new RegExp(`${label}\\s+(\\S+)`).exec(stdout)?.[1]);
     if (Number.isNaN(value)) throw new Error(`benchmark ${args} failed:\n${stdout}`);

@@ -39,6 +39,9 @@ func main() {
 	case "handOff":
 		handOffLock(spec, m, all)
 		result = m.result()
+	case "grant", "timeToLive", "revoke":
+		callEachLease(spec, m, all)
+		result = m.result()
 	case "fill":
 		fill(spec, all)
 	case "massExpiry":
