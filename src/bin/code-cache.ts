@@ -66,6 +66,11 @@ export function saveCodeCache(use: string): void {
   attempt(() => write(file, script, uses));
 }
 
+/** Whether `saveCodeCache` has work to do for this use. */
+export function needsSaving(use: string): boolean {
+  return running?.uses.includes(use) === false;
+}
+
 function attempt<T>(action: () => T): T | undefined {
   try {
     return action();

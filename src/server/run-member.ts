@@ -43,13 +43,15 @@ const startGraceMs = 4_000;
 
 /**
  * Runs until `stop` or a fatal error, and resolves with the exit code. Never rejects. Calls `ready` once the member
- * serves clients, or follows a leader and only a shortage keeps it from serving.
+ * serves clients, or follows a leader and only a shortage keeps it from serving. Calls `onLoaded` when the state is
+ * loaded, before the node runs.
  */
 export async function runMember(
   config: MemberConfig,
   baseLog: Logger,
   stop: AbortSignal,
   ready: RunningMemberDeps['ready'] = () => undefined,
+  onLoaded: () => void = () => undefined,
 ): Promise<number> {
   const recentLines = new RecentLines();
   const log = recentLines.wrap(baseLog);
@@ -62,7 +64,7 @@ export async function runMember(
         // The WAL was read into buffers of 32 MiB or more, which an idle member would keep for half a minute.
         requestGc();
       });
-    const options = { config, log, recentLines, ready: onReady, credentials, scheduler };
+    const options = { config, log, recentLines, ready: onReady, onLoaded, credentials, scheduler };
     const result = await startAndServe(options, stop).finally(() => credentials.close());
     return result === 'stopped' ? 0 : 1;
   } catch (error) {
@@ -78,7 +80,9 @@ export async function runMember(
   }
 }
 
-type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy' | 'lastWriteMs'>;
+type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'isCopy' | 'lastWriteMs'> & {
+  readonly onLoaded: () => void;
+};
 
 /**
  * The startup sequence. It begins again if the member must enroll again, if loading finds its data unusable, or if a
@@ -150,7 +154,7 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
  * freed when a snapshot replaces it.
  */
 async function loadMember(
-  options: Omit<RunningMemberDeps, 'booted'>,
+  options: Omit<RunningMemberDeps, 'booted'> & StartOptions,
   self: NewMember | RestartingMember,
   stop: AbortSignal,
 ): Promise<RunningMember> {
@@ -173,6 +177,7 @@ async function loadMember(
     await booted.storage.close();
     stop.throwIfAborted();
   }
+  options.onLoaded();
   checkCanParticipate(paths.root, booted);
   checkName(paths.root, config.name, booted);
   const file = options.credentials.currentFile();

@@ -17,7 +17,7 @@ import { setCompilerFlags, setMemoryFlags } from '../../server/process/v8-flags.
 import { runRestore } from '../../server/restore/restore.ts';
 import { runMember } from '../../server/run-member.ts';
 import { openFilesWarning } from '../../transport/socket/open-files.ts';
-import { saveCodeCache } from '../code-cache.ts';
+import { needsSaving, saveCodeCache } from '../code-cache.ts';
 
 /** A member that is not ready after this time is loading a large state, or waiting for its peers. */
 const startupMsMax = 3_000;
@@ -56,11 +56,16 @@ async function serve(config: MemberConfig): Promise<void> {
   const notify = createNotifier(process.env, log);
   stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
   setTimeout(() => endStartup('waiting'), startupMsMax).unref();
-  const code = await runMember(config, log, stop.signal, (clientUrls, confirmLeadership) => {
+  const onReady: Parameters<typeof runMember>[3] = (clientUrls, confirmLeadership) => {
     endStartup('ready');
     notify('READY=1');
     notifyApplication?.(clientUrls, confirmLeadership);
-  });
+  };
+  // A function that has run before the flags are set is optimized later, so they wait only if code must be saved.
+  const onLoaded = (): void => {
+    if (!needsSaving('ready')) endStartup('ready');
+  };
+  const code = await runMember(config, log, stop.signal, onReady, onLoaded);
   log.flush();
   // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
   exitProcess(code);
