@@ -47,7 +47,8 @@ const workloads: Readonly<Record<string, Workload>> = {
   'lease revoke, 1 client': leaseWorkload('revoke', 1, 2_000),
   'lease grant, 1,000 clients': leaseWorkload('grant', 1_000, 30_000),
   'lease time to live, 1,000 clients': leaseWorkload('timeToLive', 1_000, 30_000),
-  'lease revoke, 1,000 clients': leaseWorkload('revoke', 1_000, 30_000),
+  // With more leases, a round on etcd takes minutes.
+  'lease revoke, 1,000 clients': leaseWorkload('revoke', 1_000, 8_000),
   'put, 10 clients': toolWorkload(`${put} --conns=10 --clients=10`, 8_000),
   'put, 1,000 clients': toolWorkload(`${put} --conns=100 --clients=1000`, 30_000),
   'linearizable read, 1 client': toolWorkload(`${read} --conns=1 --clients=1`, 3_000),
