@@ -263,7 +263,7 @@ export class JobControl {
       if (signal?.aborted === true || clock.monotonicMs() - freeSinceMs > takeMsMax) {
         // If an instance takes the request at this moment, the write fails, and the next read shows the run.
         if (isOwn(state) && !(await this.#store.writeSchedule({ ...state, request: undefined }, state, {}))) return;
-        const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule`;
+        const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule, or restart one whose run hangs`;
         throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
       }
       if (state.scheduled === undefined || leftMs > (isOwn(state) ? requestMs / 2 : 0)) return;

@@ -105,8 +105,17 @@ export class FlagValues {
 
   /** The flags that another command in the same shell needs to reach this cluster. It prompts for any password. */
   get connection(): readonly string[] {
+    return this.#connectionFlags((name) => this.#given.get(name));
+  }
+
+  /** The same for another shell. Without this one's variables, a command there could act as a stronger user. */
+  get connectionWithVariables(): readonly string[] {
+    return this.#connectionFlags((name) => this.#userValue(name));
+  }
+
+  #connectionFlags(read: (name: string) => string | undefined): readonly string[] {
     return connectionFlagNames.flatMap((name) => {
-      const value = this.#given.get(name);
+      const value = read(name);
       if (value === undefined) return [];
       if (name === 'cluster-file' && isFileContents(value)) return ['--cluster-file=client.json'];
       return [`--${name}=${name === 'user' && !this.isGiven('password') ? value.split(':')[0] : value}`];

@@ -55,7 +55,8 @@ function caller(): string {
   return user === '' ? 'a user of the console' : `${formatUser(user)} in the console`;
 }
 
-export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: LockParticipant): Action {
+/** `noun` is what the result calls the hold. */
+export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: LockParticipant, noun = 'hold'): Action {
   const { key, token, lease, host, pid, label, slot } = holder;
   const [who, next] = [formatParticipant(holder), lock.waiters[0]];
   const effects = [
@@ -78,8 +79,8 @@ export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: Loc
         host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller() });
       const hasEnded = await new Cleanup(libraryCore('')).delete({ key, token, lastValue }, {}, administrative);
       return hasEnded
-        ? `The hold of ${who} with the token ${token} has ended.`
-        : `The hold with the token ${token} had already ended. Nothing was changed.`;
+        ? `The ${noun} of ${who} with the token ${token} has ended.`
+        : `The ${noun} with the token ${token} had already ended. Nothing was changed.`;
     },
   };
 }
@@ -95,7 +96,7 @@ export function endRun({ fullName, lock }: Job): Action | undefined {
   const holder = lock?.holders[0];
   if (lock === undefined || holder === undefined) return undefined;
   return {
-    ...endHolder(lock, holder),
+    ...endHolder(lock, holder, 'run'),
     label: 'End run',
     question: `End the run of ${shownName(fullName)} on ${formatParticipant(holder)}?`,
     effect: `Only the run with the token ${holder.token} ends, and counts as lost. Its signal aborts, and another instance can start the next run at once. If the code ignores the signal, it goes on, and its instance starts no further run of this job until you restart it.`,
@@ -145,7 +146,7 @@ function pauseJob(job: Job): Action {
   };
 }
 
-function resumeJob(job: Job): Action {
+export function resumeJob(job: Job): Action {
   return {
     label: 'Resume',
     question: `Resume ${shownName(job.fullName)}?`,
@@ -168,7 +169,11 @@ export function jobCommand(command: string, { namespace, name }: Job, flags: Fla
 /** Words the error of `perform`, with its times in the page's zone. */
 export function describeRefusal(error: unknown): string {
   if (isDenial(error)) return 'Your user may not do this, because it may not write these keys. Nothing was changed.';
-  const text = capitalize(withLocalOccurrence(formatError(error))).replace(/use force$/, 'select the option above');
+  const cause = formatError(error).replace(
+    /^etcdserver: no leader$/,
+    'the cluster has no leader; try again once it has',
+  );
+  const text = capitalize(withLocalOccurrence(cause)).replace(/use force$/, 'select the option above');
   const isInDoubt = error instanceof LeaseError && error.code === 'unavailable' && error.mayHaveApplied;
   return `${text}.${isInDoubt ? ' It is not known whether the action has taken effect.' : ''}`;
 }

@@ -105,6 +105,8 @@ export interface ExpiringLeases {
   readonly exact?: boolean;
 }
 
+export const commandEndedText = 'the "leasectl console" that served this page has ended';
+
 const requestTimeoutMs = 8_000;
 /** Longer than a member's own timeout, whose error says more. */
 const writeTimeoutMs = 15_000;
@@ -119,10 +121,7 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   const response = await fetch(url, options).catch((error: Error) => {
     if (!isBehindCommand()) throw new ApiError(0, 'the member is not responding');
     const hasEnded = error.name !== 'TimeoutError';
-    throw new ApiError(
-      0,
-      hasEnded ? '"leasectl console" has ended; run it again, and open its new address' : 'no member responds',
-    );
+    throw new ApiError(0, hasEnded ? commandEndedText : 'no member responds');
   });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
@@ -130,6 +129,8 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   if (response.status === 502 || (message === undefined && response.status > 502)) {
     throw new ApiError(0, message ?? 'the member is not responding');
   }
+  // The command was started again on the same port, with another secret.
+  if (response.status === 403 && message === undefined && isBehindCommand()) throw new ApiError(0, commandEndedText);
   throw new ApiError(response.status, message ?? response.statusText);
 }
 

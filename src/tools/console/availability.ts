@@ -119,6 +119,12 @@ export function describeDisconnection(commandError?: string): Notice {
   };
 }
 
+export const commandEnded: Notice = {
+  severity: 'outage',
+  title: '"leasectl console" has ended',
+  cause: 'This page gets its data through it. Run it again if necessary, and open the new address that it prints.',
+};
+
 /** A member does not say which of the two has happened. */
 export const withdrawn: Notice = {
   severity: 'error',

@@ -1,7 +1,24 @@
 /** Polls a member every second, leaves one that cannot serve, and keeps track of who is signed in. */
 import { withdrawnText } from '../../client/errors.ts';
-import { ApiError, type ClusterStatus, fetchMembers, fetchStatus, isSignedIn, signIn, signOut } from './api.ts';
-import { assessCluster, describeDisconnection, findLeader, type Notice, noneReady, withdrawn } from './availability.ts';
+import {
+  ApiError,
+  type ClusterStatus,
+  commandEndedText,
+  fetchMembers,
+  fetchStatus,
+  isSignedIn,
+  signIn,
+  signOut,
+} from './api.ts';
+import {
+  assessCluster,
+  commandEnded,
+  describeDisconnection,
+  findLeader,
+  type Notice,
+  noneReady,
+  withdrawn,
+} from './availability.ts';
 import {
   type Check,
   currentOrigin,
@@ -118,7 +135,8 @@ async function recordFailure(error: unknown): Promise<void> {
   }
   const isUnreachable = error instanceof ApiError && error.isUnreachable;
   if (isUnreachable && isBehindCommand()) {
-    return update({ isConnected: false, banner: undefined, notice: describeDisconnection(error.message) });
+    const notice = error.message === commandEndedText ? commandEnded : describeDisconnection(error.message);
+    return update({ isConnected: false, banner: undefined, notice });
   }
   const problem = isUnreachable ? 'is not responding' : `returned an error: ${formatError(error)}`;
   update({ isConnected: false, banner: { text: `${ownName} ${problem}.`, links: isBehindCommand() ? [] : others } });

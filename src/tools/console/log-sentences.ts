@@ -26,6 +26,7 @@ export interface Sentence {
 }
 
 interface Line {
+  readonly level: string;
   readonly message: string;
   readonly fields: Fields;
   readonly source: string;
@@ -41,6 +42,9 @@ const always = Number.POSITIVE_INFINITY;
 /** Messages that another event already covers. */
 const routineMessages =
   /^(serving|published|ready to serve|empty data directory|first formation|(the )?first start|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
+
+/** Members that start together wait for each other. They log a wait again, as a warning, if it lasts. */
+const waitMessages = /^(waiting for|all members are empty)/;
 
 /** Slow requests have causes of their own. */
 const slowMessages = /^(apply request took too long|request stats)$/;
@@ -66,7 +70,10 @@ const membershipTexts: readonly (readonly [RegExp, string])[] = [
 
 /** Returns undefined for a routine line. */
 export function toSentence(line: Line): Sentence | undefined {
-  if (routineMessages.test(line.message)) return undefined;
+  if (routineMessages.test(line.message) || (line.level === 'info' && waitMessages.test(line.message)))
+  const isBriefWait = line.level === 'info' && waitMessages.test(line.message);
+  if (isBriefWait || routineMessages.test(line.message)) return undefined;
+  if (/\/(HoldTimes|Look)$/.test(String(line.fields['response type']))) return undefined;
   // A member that stops or starts is followed by an election, by reports about its links, and by its catching up.
   const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
   if (ofMembers !== undefined) return slowMessages.test(line.message) ? ofMembers : { ...ofMembers, origin: 'members' };
@@ -161,7 +168,7 @@ function describeActivity({ message, fields, source, member }: Line): Sentence |
   const took = formatDelay(Number(fields['tookMs']));
   const leaderless = /^no leader for (\d+) s/.exec(message)?.[1];
   if (leaderless !== undefined) {
-    return did(`has had no leader for ${formatDuration(Number(leaderless) * 1_000)}`, 2 * repeatWindowMs);
+    return did(`had no leader for at least ${formatDuration(Number(leaderless) * 1_000)}`, 2 * repeatWindowMs);
   }
   if (message === 'started') {
     const text = (sources: readonly string[]): string => `${formatList(sources)} started.`;

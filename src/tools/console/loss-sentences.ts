@@ -31,6 +31,9 @@ export interface Loss {
   readonly renewer?: { readonly address: string; readonly state: string };
 }
 
+/** Each key of a lease can have been unlocked by another process. */
+const causesMax = 3;
+
 /** By the client's state in the log. */
 const renewerTexts: ReadonlyMap<string, string> = new Map([
   ['reachable, but stopped renewing', 'was reachable, but had stopped renewing'],
@@ -63,7 +66,7 @@ export function describeLoss(loss: Loss): ClusterEvent | undefined {
   const who = shorten(formatIdentity(identities[0] ?? {}));
   const others = keyCount - parts.reduce((sum, { count }) => sum + count, 0);
   const details = [
-    ...new Set(identities.map(describeRecordedLoss)),
+    ...[...new Set(identities.map(describeRecordedLoss))].slice(0, causesMax),
     isExpired && `The lease ${formatId(id)} was not renewed for ${formatTtl(loss.ttlMs)}.`,
     renewer && `The client at ${renewer.address} ${renewerTexts.get(renewer.state) ?? `was ${renewer.state}`}.`,
     parts.length > 0 && others > 0 && `It also had ${formatQuantity(others, 'other key')}.`,

@@ -1,10 +1,10 @@
 /** Answers "is anything wrong?": words each problem with its effect and its remedy. Performs no I/O. */
 import { formatParticipant } from '../../client/listing/format.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
-import { needsAttention } from '../../client/listing/job-status.ts';
+import { activePause, needsAttention } from '../../client/listing/job-status.ts';
 import { formatPartitions } from '../../client/listing/partitions.ts';
 import { type DescribedProblem, describeProblems, problemRemedies } from '../diagnosis/health.ts';
-import { endHolder, endRun, jobCommand, leasectl, runJob } from './actions.ts';
+import { endHolder, endRun, jobCommand, leasectl, resumeJob, runJob } from './actions.ts';
 import type { ClusterStatus } from './api.ts';
 import { findLeader, type Notice } from './availability.ts';
 import {
@@ -143,10 +143,13 @@ function healthNotices(status: ClusterStatus): readonly Notice[] {
 /** The problems of the applications. */
 export function workNotices({ locks, jobs, groups, nowMs }: Survey): readonly Notice[] {
   const longHeld = locks.filter(isHeldLong).sort((a, b) => (b.held?.heldMs ?? 0) - (a.held?.heldMs ?? 0));
+  // No alert fires for a paused job, so a pause without an end is easily forgotten.
+  const paused = jobs.filter(({ status, pauses }) => status === 'paused' && !activePause(pauses, nowMs)?.untilMs);
   return [
     ...summarize(jobs.filter(isTroubledJob), (job) => jobNotice(job, nowMs), 'jobs', 'overdue, missed, failed or slow'),
     ...summarize(groups.filter(isTroubledGroup), groupNotice, 'partitions', 'not fully served'),
     ...summarize(longHeld, longHoldNotice, 'locks', 'held for long while others wait'),
+    ...summarize(paused, pauseNotice, 'jobs', 'paused without an end'),
   ];
 }
 
@@ -167,7 +170,7 @@ function summarize<Item>(
   const rest: Notice = {
     severity: (shown[0] as Notice).severity,
     title: `More ${noun} are ${state}`,
-    cause: `There are ${formatCount(items.length)} in all. They come first in the list.`,
+    cause: `There are ${formatCount(items.length)} in all.`,
     link: { text: `Open the ${view}`, href: href(view) },
   };
   return [...shown, rest];
@@ -197,13 +200,36 @@ function describeLongRun(job: Job, nowMs: number): Notice {
 }
 
 function describeOverdue(job: Job): Notice {
-  return {
+  const [last] = job.runs;
+  const common = {
     severity: 'error',
     title: 'is overdue',
     cause: `It was due at ${formatTime(job.schedule?.nextMs ?? 0)}, and no instance has started it.`,
     effect: 'Its work is not being done.',
+  } as const;
+  // A run that ignores its signal goes on after it was ended, and its instance starts no other.
+  if (last?.result === 'lost') {
+    const restart = `Restart ${formatIdentity(last)}. Its last run lost the lock, and may still hang there.`;
+    return { ...common, steps: [restart, 'Any other instance that has the schedule can run the job too.'] };
+  }
+  return {
+    ...common,
     steps: ['Start an instance that has its schedule. If the job was removed for good, stop expecting it:'],
     command: jobCommand('unschedule', job),
+  };
+}
+
+function pauseNotice(job: Job): Notice {
+  const { fromMs = 0, by, why } = job.pauses.at(-1) ?? {};
+  const failure = job.failed === undefined ? '' : ` Its run for ${formatOccurrence(job.failed)} has failed.`;
+  return {
+    severity: 'warning',
+    title: `The job ${shownName(job.fullName)} is paused without an end`,
+    cause: `It was paused at ${formatTime(fromMs)} by ${by}${why ? `: "${why}"` : ''}.${failure}`,
+    effect: 'It does not run, and raises no alert.',
+    steps: ['Resume it once the reason has passed.'],
+    actions: [resumeJob(job)],
+    link: { text: 'Open the job', href: href('job', job) },
   };
 }
 
@@ -286,8 +312,13 @@ function longHoldNotice(lock: Lock): Notice {
     severity: 'warning',
     title: `The lock ${shownName(name)} is held for long while others wait`,
     cause: `${formatParticipant(holder)} has held it for ${formatDuration(held?.heldMs ?? 0)}.${others}`,
-    effect: `${formatQuantity(waiters.length, 'waiter')} cannot go on. That is normal for a standby.`,
-    steps: ['Check whether the holder is making progress. If it is stuck, end it.'],
+    effect:
+      holders.length > 1
+        ? `${formatQuantity(waiters.length, 'waiter')} must wait longer, or for as long as it holds the lock.`
+        : `${formatQuantity(waiters.length, 'waiter')} cannot go on. That is normal for a standby.`,
+    steps: [
+      "Compare it with the earlier holds in the lock's timeline, and see the holder's log. If it is stuck, end it.",
+    ],
     actions: holders.length === 1 ? [endHolder(lock, holder)] : [],
     link: { text: 'Open the lock', href: href('lock', { name }) },
   };

@@ -14,6 +14,8 @@ export interface Reading<Data> {
   readonly error: unknown;
   /** The data is from one member's own copy, or can no longer be refreshed. */
   readonly isStale: boolean;
+  /** It is from one member's own copy, which may be far older than `atMs`. */
+  readonly isLocal: boolean;
 }
 
 /** With `isLocal`, the cluster has no quorum, and only a member's own copy can be read. */
@@ -29,7 +31,7 @@ export function useReading<Data>(key: string, read: Read<Data>, intervalMs = 1_5
   useLayoutEffect(() => reader.poll(key, read));
   const { data, atMs, error, isLocal } = reader;
   const isStale = isLocal || error !== undefined || !connection.isConnected || connection.isPaused || isOutage();
-  return { data, atMs, error, isStale: isStale && data !== undefined };
+  return { data, atMs, error, isLocal, isStale: isStale && data !== undefined };
 }
 
 const isOutage = (): boolean => connection.notice?.severity === 'outage';

@@ -5,6 +5,7 @@ import { parseTeamUser } from '../../proto/team.ts';
 import { ApiError, type ClusterStatus } from './api.ts';
 import { decodeBase64, formatError, formatList, shorten } from './format.ts';
 import { prefixRange } from './keys.ts';
+import type { Route } from './route.ts';
 
 export interface Scope {
   /** Empty without authentication. */
@@ -65,6 +66,13 @@ export function commandName(name: string): string {
 export function fullNames(typed: string): readonly [string, ...string[]] {
   const { namespace } = scope;
   return namespace !== '' && typed.startsWith(namespace) ? [namespace + typed, typed] : [namespace + typed];
+}
+
+/** An address that was typed may omit the namespace, as the names on the page do. */
+export function withNamespace(route: Route): Route {
+  const { view, namespace, name } = route;
+  if (view === 'lock') return name.startsWith(scope.namespace) ? route : { ...route, name: scope.namespace + name };
+  return namespace === '' && (view === 'job' || view === 'group') ? { ...route, namespace: scope.namespace } : route;
 }
 
 /** Whether a full name contains the filter, in either case. The namespace counts only if the filter begins with it. */

@@ -11,7 +11,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { Client } from '../../../src/client/client.ts';
 import { createCluster } from '../../cluster/cluster-file/fixture.ts';
 import { findChromium } from './browser.ts';
-import { checkLayouts, expectPageText, openView } from './page-checks.ts';
+import { checkLayouts, expectPageText, explain, openView } from './page-checks.ts';
 
 const program = findChromium();
 let browser: Browser;
@@ -97,6 +97,19 @@ test("a team's certificate signs it in, and shows only its own locks and jobs un
   await page.keyboard.press('Escape');
   await openView(page, '');
   await expect.poll(names).toEqual(['invoice/42', 'report']);
+  await billing.partitions('tenants', { count: 2 }, ({ signal }) => once(signal, 'abort'));
+  await billing.lock(' padded ', { label: 'spaces' });
+  for (const [view, text] of [
+    ['lock?name=invoice/42', '(own)'],
+    ['job?name=report', 'monday'],
+    ['group?name=tenants', '2 of 2 partitions owned'],
+    ['group?namespace=shop/&name=tenants', 'may not read'],
+  ]) {
+    await openView(page, view);
+    await expectText('#view', text);
+  }
+  await explain(page, ' padded ');
+  await expectText('#why', '(spaces)');
   run(cluster.memberFile, 'team', 'rekey', 'billing', '--out=billing2');
   await expect.poll(names).toEqual([]);
   await expectText('#notices', 'An operator has replaced the file, or removed the team');

@@ -205,6 +205,8 @@ describe('the console', () => {
     await expectText('#why', '(second)');
     await page.locator('#pause').click();
     await expect.poll(() => page.locator('.stale-mark').count()).toBe(await page.locator('main section').count());
+    await expectText('#summary', 'Not updated since');
+    await expectText('#pause', 'Resume updates');
     await page.locator('#pause').click();
     await expect.poll(() => page.locator('.stale-mark:visible').count()).toBe(0);
   });

@@ -10,6 +10,7 @@ import { createServer, request } from 'node:http';
 import { connect, createServer as createTcpServer } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from 'playwright-core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
@@ -105,6 +106,12 @@ describe.for(Object.keys(browsers))('in %s', { timeout: 180_000 }, (name) => {
     await expect.poll(page.text).toMatch(/\bc is not responding/);
     child.kill('SIGINT');
     expect(await once(child, 'exit')).toEqual([0, null]);
+    // The same port now has another secret.
+    await startConsole([`--cluster-file=${file}`, `--port=${new URL(url).port}`]);
+    const refusal = 'fetch(location.pathname).then(({ status }) => status)';
+    expect(await page.run(refusal)).toBe(403);
+    await sleep(2_500);
+    expect(await page.text()).toMatch(/has ended.*open the new address/s);
   });
 
   test('a page on another loopback port learns nothing, and cannot write even with the secret', async ({ skip }) => {
@@ -229,6 +236,8 @@ test('with --user it logs in again when its token ends, and keeps the password f
   await early.post('/v3/auth/user/changepw', { name: 'root', password: 'hunter2' });
   expect((await early.post('/v1/cluster/look')).user).toBe('root');
   expect(await (await fetch(early.url)).text()).not.toContain('hunter2');
+  const inVariables = await startConsole([flags[0]], { LEASECTL_USER: 'root:hunter2' });
+  expect(decodeURIComponent(await (await fetch(inVariables.url)).text())).toContain('"--user=root"');
   const anonymous = await startConsole([flags[0]]);
   expect((await anonymous.post('/v1/cluster/look')).message).toContain('user name is empty');
   const { token } = await anonymous.post('/v3/auth/authenticate', { name: 'root', password: 'hunter2' });

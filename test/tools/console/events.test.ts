@@ -78,6 +78,8 @@ test('omits the messages of a bootstrap, and names an unlisted member by its ID'
     line(1, 'empty data directory: looking for the other members', {}),
     line(2, 'first formation: 3 of 3 are new', {}),
     line(3, 'no member of the cluster knows this one with data', {}),
+    line(3, 'waiting for a majority of members that have their data; start them', {}),
+    line(3, 'request stats', { 'response type': '/leasehold.v1.Lock/HoldTimes', 'time spent': '1s' }, 'warn'),
     line(4, 'a member was promoted to voter', { member: '4' }),
     line(5, 'a member was promoted to voter', { member: '5' }),
   ];

@@ -242,7 +242,7 @@ describe('the console during an incident', () => {
   test('a page that is opened without a quorum shows the last known locks as not current, and explains them', async () => {
     await page.goto(`http://${survivor.endpoint}/console`);
     await expectText('#locks', 'web-1 pid 4711 (billing)');
-    await expectText('.stale-mark', 'Not current');
+    await expectText('.stale-mark', "Not current: one member's copy");
     expect(await page.locator('#locks td[data-title="TTL left"]').allInnerTexts()).toEqual(['', '']);
     await checkLayouts(page, 'no-quorum');
     await page.locator('#locks a', { hasText: 'scheduler' }).click();

@@ -86,6 +86,26 @@ test('unowned and failing partitions are notices, and so is a group that has los
   await expectText('#notices', 'The group tenants has no instance');
 }, 120_000);
 
+test('a pause without an end is a notice, and an ended run that ignores its signal needs a restart', async () => {
+  const { page, client, notice, expectText } = await start();
+  const deaf = Promise.withResolvers();
+  onTestFinished(() => deaf.resolve());
+  await client.schedule('deaf', { cron: '* * * * * *', onError: ignore }, () => deaf.promise);
+  await expect.poll(async () => (await client.unlock('once:deaf')).length, { timeout: 10_000 }).toBe(1);
+  for (const name of ['report', 'brief']) await client.schedule(name, { cron: '@yearly' }, ignore);
+  await client.job('brief').pause({ for: '1h' });
+  await client.job('report').pause({ why: 'migration' });
+  await expectText('#notices', '"migration"');
+  expect(await page.locator('.notice summary').allInnerTexts()).not.toContain('The job brief is paused without an end');
+  await notice('report is paused without an end').getByRole('button', { name: 'Resume' }).click();
+  await page.locator('dialog').getByRole('button', { name: 'Resume' }).click();
+  await expectText('#outcome', 'is resumed');
+  await expect
+    .poll(() => notice('deaf is overdue').allInnerTexts(), { timeout: 100_000 })
+    .toEqual([expect.stringMatching(new RegExp(`Restart \\S+ pid ${process.pid}`))]);
+  expect(await page.locator('#notices').innerText()).not.toMatch(/unschedule|paused/);
+}, 180_000);
+
 test('a long hold, a hung run and a job without instances are notices, which the keyboard resolves', async () => {
   const { page, client, notice, runCommand, expectText } = await start();
   const stuck = await client.lock('invoice/42', { label: 'stuck' });

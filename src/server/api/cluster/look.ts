@@ -158,10 +158,15 @@ function longestPauseMs({ leaseHistory }: Member): number {
 }
 
 function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<Message<'LogLine'>> {
-  const json = JSON.stringify(fields, (_name, value: unknown) => {
-    if (typeof value === 'bigint') return String(BigInt.asUintN(64, value));
-    return value instanceof Error ? value.message : value;
-  });
+  const encode = (lengthMax: number): string =>
+    JSON.stringify(fields, (_name, value: unknown) => {
+      if (typeof value === 'bigint') return String(BigInt.asUintN(64, value));
+      const plain = value instanceof Error ? value.message : value;
+      return typeof plain === 'string' && plain.length > lengthMax ? `${plain.slice(0, lengthMax)}…` : plain;
+    });
+  // Long names are cut, so that the other fields still say who did what.
+  const whole = encode(logTextLengthMax);
+  const json = whole.length > logTextLengthMax ? encode(logTextLengthMax / 5) : whole;
   return {
     timeMs: atMs,
     level,

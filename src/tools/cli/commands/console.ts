@@ -45,7 +45,7 @@ that user. See docs/operate/monitoring.md.`,
     using connections = new Connections(security.currentTls ?? (() => security.tls));
     const relay = new Relay(connections, await context.endpoints(), auth);
     await requireCluster(context, security, relay);
-    const site = { secret: randomBytes(24).toString('base64url'), relay, flags: values.connection };
+    const site = { secret: randomBytes(24).toString('base64url'), relay, flags: values.connectionWithVariables };
     const server = createServer((request, response) => {
       // The browser or a member has closed its connection, or the path is malformed.
       handleRequest(site, request, response).catch(() => response.destroy());

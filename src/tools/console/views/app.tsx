@@ -10,7 +10,7 @@ import { formatCount, formatTime, formatUser, formatZone, memberName, shorten } 
 import { clusterNotices, isHeldLong, isTroubledGroup, isTroubledJob, workNotices } from '../notices.ts';
 import { useReading } from '../reading.ts';
 import { currentRoute, href, type Route, type View } from '../route.ts';
-import { currentScope } from '../scope.ts';
+import { currentScope, withNamespace } from '../scope.ts';
 import { type Survey, takeSurvey } from '../survey.ts';
 import { ActionDialog } from './dialog.tsx';
 import { EventsView } from './events.tsx';
@@ -88,7 +88,7 @@ function Header(): JSX.Element {
       {status !== undefined && <small id="zone">{`Times are in ${formatZone()}`}</small>}
       {status !== undefined && (
         <button id="pause" type="button" aria-pressed={isPaused} onClick={togglePause}>
-          Pause updates
+          {isPaused ? 'Resume updates' : 'Pause updates'}
         </button>
       )}
       {isSignedIn() && (
@@ -106,9 +106,10 @@ function Header(): JSX.Element {
 }
 
 function describeConnection(): string {
-  const { status, isConnected, polledAtMs, form, notice, banner } = connection;
+  const { status, isConnected, isPaused, polledAtMs, form, notice, banner } = connection;
   if (form !== 'none' && status === undefined) return 'Sign in to see more';
   if (status === undefined) return (notice ?? banner) === undefined ? 'Connecting …' : '';
+  if (isPaused) return `Not updated since ${formatTime(polledAtMs)}`;
   if (!isConnected) return `As of ${formatTime(polledAtMs)}`;
   const [leader, responding] = [findLeader(status), status.members.filter(({ report }) => report !== undefined)];
   const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
@@ -134,7 +135,7 @@ function Banner(): JSX.Element | null {
 
 /** All that depends on the user's permissions is kept in here, and so is discarded when the user changes. */
 function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
-  const route = currentRoute();
+  const route = withNamespace(currentRoute());
   const [log] = useState(() => new EventLog());
   useEffect(() => () => log.close(), []);
   const survey = useReading<Survey>('', (isLocal, previous) => takeSurvey('', isLocal, previous));

@@ -5,9 +5,10 @@ import { formatParticipant } from '../../../client/listing/format.ts';
 import { groupPrefix } from '../../../client/listing/partition-keys.ts';
 import { formatPartitions, type PartitionInstance } from '../../../client/listing/partitions.ts';
 import { formatCount, formatQuantity } from '../format.ts';
+import { prefixRange } from '../keys.ts';
 import { useReading } from '../reading.ts';
 import { changeRoute, href, type Route } from '../route.ts';
-import { shownName } from '../scope.ts';
+import { mayRead, shownName } from '../scope.ts';
 import { type Group, type Survey, takeSurvey } from '../survey.ts';
 import { groupState, instanceColor, ownedCount, Swatch } from './partitions.tsx';
 import { Badge, Filter, paginate, type Row, Section, Table, type ViewProps } from './parts.tsx';
@@ -21,7 +22,8 @@ export function GroupView({ route, survey: all }: ViewProps): JSX.Element {
   const find = (survey?: Survey): Group | undefined =>
     survey?.groups.find((each) => each.namespace === namespace && each.name === name);
   // A group can have thousands of keys, so it is read apart only if the survey of all keys may have missed some.
-  const isListed = all.data?.isComplete ?? true;
+  // That read also reports a denial, which must not look like a group without instances.
+  const isListed = (all.data?.isComplete ?? true) && mayRead(prefixRange(namespace + groupPrefix(name)));
   const own = useReading<Survey | undefined>(String(isListed), async (isLocal, previous) =>
     isListed ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
   );

@@ -6,7 +6,7 @@ import { endHolder } from '../actions.ts';
 import { formatCount, formatId, formatQuantity, formatTtl } from '../format.ts';
 import { useReading } from '../reading.ts';
 import { href } from '../route.ts';
-import { shownName } from '../scope.ts';
+import { currentScope, shownName } from '../scope.ts';
 import { holderId, type Lock, type LockState, readLock } from '../survey.ts';
 import type { Explanation } from '../why.ts';
 import { ActionButton } from './dialog.tsx';
@@ -20,11 +20,13 @@ export function LockView({ route: { name, page }, status }: ViewProps): JSX.Elem
   const state = useReading<LockState>('', (isLocal, previous) => readLock(name, isLocal, previous));
   const explanation = useExplanation([name], status, true);
   const lock = state.data?.lock;
+  const { namespace } = currentScope();
+  const where = namespace === '' ? '' : ` in the namespace ${namespace}`;
   const note = lock && `${formatKind(lock)}, ${formatQuantity(lock.waiters.length, 'waiter')}`;
   return (
     <>
       <Section isMain title={shownName(name)} reading={state} note={note}>
-        {lock === undefined ? <p class="empty">Nobody holds this lock.</p> : <Holders lock={lock} />}
+        {lock === undefined ? <p class="empty">{`Nobody holds this lock${where}.`}</p> : <Holders lock={lock} />}
         {lock?.blockedBy !== undefined && <p class="hint">{`Go's mutex would still wait for ${lock.blockedBy}.`}</p>}
       </Section>
       {lock !== undefined && lock.waiters.length > 0 && (

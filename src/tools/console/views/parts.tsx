@@ -41,14 +41,13 @@ export function Section({ title, isMain = false, reading, note, controls, childr
   const isStale = reading?.isStale ?? (!connection.isConnected || connection.isPaused);
   const isMissing = reading !== undefined && reading.data === undefined;
   const isDelayed = reading !== undefined && !isMissing && !isStale && Date.now() - reading.atMs > delayedMs;
+  const age = reading?.isLocal ? "one member's copy" : `as of ${formatTime(reading?.atMs ?? connection.polledAtMs)}`;
   const failure = reading?.error === undefined ? undefined : capitalize(describeFailure(reading.error));
   return (
     <section class={isStale ? 'stale' : undefined}>
       <div class="title">
         <Heading>{title}</Heading>
-        {isStale && (
-          <span class="stale-mark">{`Not current: as of ${formatTime(reading?.atMs ?? connection.polledAtMs)}`}</span>
-        )}
+        {isStale && <span class="stale-mark">{`Not current: ${age}`}</span>}
         {isDelayed && <small>{`As of ${formatTime(reading.atMs)}`}</small>}
         <p class="note">{isMissing ? '' : note}</p>
         {controls}

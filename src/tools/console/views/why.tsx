@@ -28,8 +28,8 @@ export function useExplanation(names: readonly string[], status: ClusterStatus, 
 export function WhyForm({ route }: { readonly route: Route }): JSX.Element {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    const name = String(new FormData(event.currentTarget as HTMLFormElement).get('name')).trim();
-    if (name !== '') location.hash = href('why', { name });
+    const name = String(new FormData(event.currentTarget as HTMLFormElement).get('name'));
+    if (name.trim() !== '') location.hash = href('why', { name });
   };
   return (
     <form id="why-form" onSubmit={submit}>
@@ -51,8 +51,10 @@ export function WhyForm({ route }: { readonly route: Route }): JSX.Element {
 }
 
 export function WhyView({ route: { name }, status, survey }: ViewProps): JSX.Element {
-  // A lease ID has no namespace.
-  const names = [...new Set([...fullNames(name), ...(/^(0x)?[0-9a-f]+$/i.test(name) ? [name] : [])])];
+  // Spaces around a name are usually from pasting it, but can be part of it. A lease ID has no namespace.
+  const trimmed = name.trim();
+  const ids = /^(0x)?[0-9a-f]+$/i.test(trimmed) ? [trimmed] : [];
+  const names = [...new Set([...fullNames(trimmed), ...fullNames(name), ...ids])];
   const reading = useExplanation(names, status, false);
   const group = survey.data?.groups.find(({ fullName }) => names.includes(fullName));
   const link = group === undefined ? findLink(reading.data) : <a href={href('group', group)}>Open the group</a>;

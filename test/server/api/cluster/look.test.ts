@@ -122,6 +122,14 @@ test('Look returns the bounded history only on request', async () => {
   expect((await look()).members.flatMap(({ report }) => report?.history ?? [])).toEqual([]);
 });
 
+test('a log line with long names keeps all its fields', async () => {
+  const { member } = fixture;
+  const name = 'x'.repeat(256);
+  member.lines.push({ atMs: 5, level: 'info', text: 'unlock', fields: { user: 'ann', lock: name, key: name } });
+  const [line] = (await look()).members.flatMap(({ report }) => report?.lines ?? []);
+  expect(JSON.parse(line.fields)).toMatchObject({ user: 'ann', lock: expect.stringMatching(/^x+…$/) });
+});
+
 test('with authentication, only root can read log lines', async () => {
   const { member } = fixture;
   member.lines.push({ atMs: 5, level: 'info', text: 'elected leader', fields: {} });
