@@ -70,9 +70,9 @@ const membershipTexts: readonly (readonly [RegExp, string])[] = [
 
 /** Returns undefined for a routine line. */
 export function toSentence(line: Line): Sentence | undefined {
-  if (routineMessages.test(line.message) || (line.level === 'info' && waitMessages.test(line.message)))
   const isBriefWait = line.level === 'info' && waitMessages.test(line.message);
   if (isBriefWait || routineMessages.test(line.message)) return undefined;
+  // The page's own reads are slow during every outage.
   if (/\/(HoldTimes|Look)$/.test(String(line.fields['response type']))) return undefined;
   // A member that stops or starts is followed by an election, by reports about its links, and by its catching up.
   const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
