@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
 /** Lower it when a change removes work. */
-const callsPerLockMax = 13_700;
+const callsPerLockMax = 13_650;
 
 test('a free lock takes a bounded number of function calls', async () => {
   const script = join(import.meta.dirname, 'work-process.ts');

@@ -375,6 +375,7 @@ export class LeaderTasks {
 
   /** Schedules a turn for a clear, a deadline or a sweep that is due before the next tick. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
+    if (this.primary.term === undefined) return;
     const { dueMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
     const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
