@@ -106,6 +106,7 @@ describe('the console', () => {
     await post('/v3/kv/put', { key: btoa('invoice/a1'), lease: 0xa1 });
     await expectText('#leases', key);
     await expectText('#leases', 'invoice/a1');
+    await checkLayouts(page, 'leases');
     await post('/v3/lease/revoke', { ID: 0xa1 });
     await expect.poll(() => page.locator('#view').innerText()).not.toContain(key);
     await open('events');
