@@ -1,10 +1,12 @@
 /**
  * Bounds the memory of partly received request messages, and decides which of them may continue
- * (docs/internals/uploads.md).
+ * (docs/internals/uploads.md). An `Upload` is one message, an `UploadAccount` has those of one connection, and the
+ * `UploadBudget` has those of one client port.
  *
- * A large message continues only with a reservation for its whole size, so it can always be completed. The others wait,
- * in one FIFO queue per connection, and the connections are served round-robin. What a client sends without a
- * reservation, as flow control always permits up to the initial window, counts against a second limit.
+ * A large message continues only with a reservation for its whole size, so it can always be completed. Until it has
+ * one, it waits in its connection's FIFO queue, and the connections are served round-robin. A connection that stalls
+ * loses its reservations. Flow control lets a client send the start of any message without a reservation, so those
+ * bytes count against a second limit. Beyond that limit, uploads are evicted.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
@@ -70,7 +72,10 @@ export class Upload implements Linked<Upload> {
     this.account.budget.complete(this);
   }
 
-  /** A request keeps its reservation until admission, so that clients upload no faster than the member processes. */
+  /**
+   * Reports that the request has entered or left the admission queue; leaving releases the upload. A queued request
+   * keeps its reservation, because clients could otherwise upload faster than the member processes their requests.
+   */
   setQueued(isQueued: boolean): void {
     this.#isQueued = isQueued;
     this.release();
@@ -91,13 +96,17 @@ export class UploadAccount implements Linked<UploadAccount> {
   readonly waiting = new Set<Upload>();
   readonly receiving = new Set<Upload>();
   reservedBytes = 0;
-  /** Bytes that must still arrive before the next tick. */
+  /** Bytes that must still arrive before the next tick, or the connection loses its reservations (`progressMin`). */
   dueBytes = 0;
-  /** True from when an upload has to wait, until a tick finds the congestion gone. */
+  /**
+   * True from when an upload has to wait, until a tick finds that none of this account's uploads waits, and that no
+   * account waits for the total to fall. Meanwhile, an HTTP/2 connection gives its streams a smaller initial window.
+   */
   isThrottled = false;
   /**
-   * It has lost its reservations, and sent nothing since. It gets no new ones, because a paused client would otherwise
-   * collect a window for each of its uploads, and use them all when it resumes.
+   * The connection has lost its reservations, and sent nothing since. Each reservation opens the flow control window of
+   * a stream. A paused client would get an open window for one upload after another, and use them all at once when it
+   * resumes. So a suspended account gets no reservations.
    */
   isSuspended = false;
   #onThrottle: ((isThrottled: boolean) => void) | undefined;
@@ -107,8 +116,8 @@ export class UploadAccount implements Linked<UploadAccount> {
   }
 
   /**
-   * Sets a callback for changes of `isThrottled`. It is also called on suspension, and must then make a live client
-   * send something. It must not call the budget.
+   * Sets a callback for changes of `isThrottled`. It is also called on suspension, which only input from the client
+   * ends. It must then send something that a live client responds to, such as SETTINGS. It must not call the budget.
    */
   onThrottle(callback: (isThrottled: boolean) => void): void {
     this.#onThrottle = callback;
@@ -141,8 +150,8 @@ export class UploadBudget {
   /** The uploads in the states `unreserved` and `waiting`. The one that has been silent the longest comes first. */
   readonly #unreserved = new LinkedQueue<Upload>();
   /**
-   * Accounts that wait for the total to fall. One that is suspended or at its own limit leaves, and rejoins when that
-   * changes.
+   * Accounts that wait for the total of reserved bytes to fall, in round-robin order. An account leaves while it is
+   * suspended or at its own limit, and `contend` adds it again.
    */
   readonly #contenders = new LinkedQueue<UploadAccount>();
   /** Includes every account that is throttled or is receiving with a reservation. */
@@ -166,6 +175,7 @@ export class UploadBudget {
 
   /** Call once a second. It passes the reservations of stalled connections on to others, and ends throttling. */
   tick(): void {
+    // A connection that still has bytes due has stalled since the last tick.
     for (const account of this.#active) {
       if (account.dueBytes <= 0 || account.receiving.size === 0) continue;
       for (const upload of account.receiving) this.#revoke(upload);
@@ -173,6 +183,7 @@ export class UploadBudget {
       this.#contenders.add(account);
     }
     this.#dispatch();
+    // The progress due at the next tick includes that of the reservations that were just granted.
     for (const account of this.#active) {
       account.dueBytes = 0;
       for (const upload of account.receiving) account.dueBytes += progressMin * upload.reservedBytes;
@@ -189,7 +200,8 @@ export class UploadBudget {
     if (state === 'complete' || state === 'released') return;
     const addedBytes = bufferedBytes - upload.bufferedBytes;
     upload.bufferedBytes = bufferedBytes;
-    // The bytes of waiting uploads are progress too, because they may be ahead of the others in the socket.
+    // A connection's uploads share one socket, where the bytes of a waiting upload may delay those of a reserved one.
+    // The connection has not stalled then, so the bytes of any large message count as progress.
     if (sizeBytes > smallMessageBytesMax) account.dueBytes -= addedBytes;
     if (state === 'reserved') return;
     upload.sizeBytes = sizeBytes;

@@ -1,4 +1,11 @@
-/** The keys of a job, and the records in them (docs/reference/key-layout.md#jobs). */
+/**
+ * The keys of a job, and the values in them (docs/reference/key-layout.md#jobs). A job has a lock, a *record* of what
+ * has run (`JobRecord`), a *schedule* of what is to run (`ScheduleValue`), and an *archive* of older named occurrences.
+ *
+ * An *occurrence* is what the job runs once for: a period of `every`, a time of a cron expression, or a name that the
+ * caller gives. Each run is one *attempt* at an occurrence. Periods and scheduled times start in increasing order, so
+ * the record has the latest (`period`) and a summary of the rest (`past`). Names have no order, and are listed singly.
+ */
 
 import { jobKeyPrefix } from '../../proto/coordination-key.ts';
 import { escapeSlashes } from './escape.ts';
@@ -28,7 +35,7 @@ export interface JobRun {
 }
 
 export interface StartedOccurrence {
-  /** That of its latest run. */
+  /** The number of the occurrence's latest attempt, from 1. */
   readonly attempt: number;
   readonly succeeded: boolean;
 }
@@ -44,15 +51,18 @@ export interface PeriodRecord extends StartedOccurrence {
   /** The job's time (see client/once/job-time.ts) when the start was recorded, just before `lease` was granted. */
   readonly timeMs: number;
   /**
-   * In decimal; 0 if the cluster has a time of its own. It is never renewed, so its remaining TTL shows how much time
-   * has passed since `timeMs`.
+   * A lease ID in decimal, for a job with `every` on etcd; otherwise 0. The lease is never renewed, so its remaining
+   * TTL shows how much time has passed since `timeMs`.
    */
   readonly lease: string;
   /** The host from whose clock `timeMs` derives. */
   readonly clockHost: string;
-  /** The job's time at the call that made the first attempt. */
+  /** With `every`, the job's time at the call that made this period's first attempt. */
   readonly calledMs?: number | undefined;
-  /** That call came about one period after that of the period before. */
+  /**
+   * Whether `calledMs` is about a whole number of periods after that of the previous record, as a scheduler's calls
+   * are. `periodOf` in client/once/occurrences.ts uses both fields to place a call near the boundary of two periods.
+   */
   readonly isRegular?: boolean | undefined;
   /** The start of the latest earlier period that has succeeded. */
   readonly succeededMs?: number | undefined;
@@ -63,9 +73,11 @@ export type Timetable = { readonly cron: string; readonly timeZone: string } | {
 
 /** The times that were started before the latest period. */
 export interface PastTimes {
-  /** Oldest first. Each has consecutive times that ended alike, from the first to the last. */
+  /**
+   * Oldest first. A span covers consecutive times, from `fromMs` to `toMs`, with the same `attempt` and `succeeded`.
+   */
   readonly spans: readonly (Timetable & StartedOccurrence & { readonly fromMs: number; readonly toMs: number })[];
-  /** The spans say nothing about the times up to this one. */
+  /** Only the latest spans are kept, so they do not show whether the times up to this one have run. */
   readonly forgottenMs?: number | undefined;
 }
 
@@ -75,7 +87,7 @@ export interface JobRecord {
   readonly earlier: readonly JobRun[];
   readonly period?: PeriodRecord | undefined;
   readonly past?: PastTimes | undefined;
-  /** The latest named occurrences that were started, oldest first. Each earlier one has a key of its own. */
+  /** The latest named occurrences that were started, oldest first. Earlier ones are in the archive. */
   readonly named: readonly NamedOccurrence[];
 }
 
@@ -85,7 +97,10 @@ export interface ScheduleRecord {
   readonly timeZone: string;
   /** Each time up to this one has been started or missed, or precedes the schedule. */
   readonly afterMs: number;
-  /** The zone's offset from UTC at `afterMs`, according to the writer's time zone data. */
+  /**
+   * The zone's offset from UTC at `afterMs`, according to the writer's time zone data. An instance with other data uses
+   * it to avoid running the same local time again (`Cron.lagMs`).
+   */
   readonly zoneOffsetMs?: number | undefined;
   /** The expression's first time after `afterMs`, apart from those in a pause that has an end. */
   readonly nextMs: number;
@@ -95,7 +110,7 @@ export interface ScheduleRecord {
   readonly missed?: MissedTimes | undefined;
   /** The `attempts` of the latest instance of `client.schedule`. Undefined if the job only runs by `once`. */
   readonly attempts?: number | undefined;
-  /** Earlier times belonged to another expression. */
+  /** The value of `afterMs` when the expression last changed. Earlier times belonged to another expression. */
   readonly changedMs?: number | undefined;
 }
 
@@ -103,7 +118,7 @@ export interface ScheduleRecord {
 export interface MissedTimes {
   readonly fromMs: number;
   readonly toMs: number;
-  /** They may have run before a recovery. */
+  /** The cluster has lost history in a recovery, so these times may have run although the record lacks them. */
   readonly isUnknown?: boolean | undefined;
 }
 
@@ -111,16 +126,16 @@ export interface MissedTimes {
 export interface Pause {
   readonly fromMs: number;
   readonly untilMs?: number | undefined;
-  /** It has ended, even for a caller whose clock has not reached `untilMs`. */
+  /** The pause was ended by a resume. It is over even for a caller whose clock has not reached `untilMs`. */
   readonly isResumed?: boolean | undefined;
   /** The process that has paused the job. */
   readonly by: string;
   readonly why?: string | undefined;
 }
 
-/** An operator waits for this attempt. Its start removes the request. */
+/** An operator's request for one attempt, as from `leasectl job run`. The start of that attempt removes it. */
 export interface RunRequest extends Pick<JobRun, 'occurrence' | 'attempt'> {
-  /** It is void from then on. */
+  /** When the request expires. */
   readonly untilMs: number;
 }
 
@@ -136,7 +151,7 @@ export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], req
 
 export const earlierRunsMax = 4;
 const recordSuffix = ':last';
-/** No escaped name contains `%s`. */
+/** No escaped name contains `%s`, so this key cannot be mistaken for another job's. */
 const scheduleSuffix = '%schedule';
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
 const timePattern = /^(\d{4}-\d\d-(\d\d))[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[+-]\d\d:?\d\d)$/i;
@@ -172,7 +187,10 @@ export interface JobKey {
   readonly isSchedule: boolean;
 }
 
-/** Returns undefined for any other key. Any text may be a namespace, so only the value shows that it is a job's. */
+/**
+ * Returns undefined unless the key has the form of a job's record or schedule. Any text may be a namespace, so other
+ * keys can have that form too. Only the value shows that the key is a job's.
+ */
 export function parseJobKey(key: string): JobKey | undefined {
   const isSchedule = key.endsWith(scheduleSuffix);
   if (!isSchedule && !key.endsWith(recordSuffix)) return undefined;
@@ -186,7 +204,7 @@ export function parseJobKey(key: string): JobKey | undefined {
   return { namespace: lock.slice(0, start), lock, name, isSchedule };
 }
 
-/** Precedes the names of the occurrences that have left the record. No escaped name contains `%r`. */
+/** The prefix of the archive's keys. No escaped name contains `%r`, so they cannot be mistaken for another job's. */
 export function jobArchivePrefix(name: string): string {
   return `${jobLockName(name)}%ran/`;
 }
@@ -197,8 +215,8 @@ export function encodeJobRecord({ lastRun, earlier, ...rest }: JobRecord): strin
 }
 
 /**
- * Returns undefined if the value is not a job's record. A run whose token is not among `lockTokens`, those of the keys
- * of the job's lock, is no longer running. Without them, the record is taken as it was written.
+ * Returns undefined if the value is not a job's record. A process that crashes leaves its run recorded as `running`. So
+ * if `lockTokens`, the tokens of the keys of the job's lock, is given, such a run is `lost` unless its token is there.
  */
 export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[]): JobRecord | undefined {
   try {

@@ -1,8 +1,10 @@
 /**
- * A place in the queue of a lock or an election. A candidate writes its key, and is admitted by the response or later
- * by its `QueueMonitor`. A wait that ends early deletes its key. So does a candidate that cannot read its queue
- * although its lease lives on, because its key would reach the front unnoticed. Its caller then tries again with a new
- * candidate.
+ * A place in the queue of a lock or an election. A candidate writes its key, and is *admitted*, that is, holds the
+ * lock, either by the response to that write or later by its `QueueMonitor`. A wait that ends early deletes its key.
+ *
+ * A candidate may be unable to read its queue while its lease is still renewed. Its key would then reach the front
+ * unnoticed, and block all others. So such a candidate *gives up*: it deletes its key, and its caller tries again with
+ * a new candidate.
  * Invariants: V9 (lock waiters eventually acquire), V14 (unused locks are granted).
  */
 
@@ -64,7 +66,7 @@ export interface CandidateOptions {
   readonly handle: SessionHandle;
   /** Called when the request to enter the queue has got its response. */
   readonly onEntered?: () => void;
-  /** Called when the candidate has not learned its position for too long. */
+  /** Called when the candidate gives up (see `#startGiveUpTimer`). */
   readonly onGiveUp?: (() => void) | undefined;
 }
 
@@ -99,7 +101,9 @@ export class Candidate {
     this.#queueKey = { queue, mode, key: candidateKey(queue, mode, handle.session.id, handle.session.nextSerial()) };
   }
 
-  /** Whether its lease was idle before, and has not yet been shown to exist. */
+  /**
+   * Whether it reuses an idle lease (implicit-sessions.ts) that may have been revoked, and has put no key under it yet.
+   */
   get reliesOnIdleLease(): boolean {
     return this.#handle.isReused === true && !this.#queued;
   }
@@ -108,6 +112,9 @@ export class Candidate {
   async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
       const isBehindWaiter = this.#context.monitors.hasWaiters(this.#queueKey.queue);
+      // Both conditions keep a semaphore out of a queue that has another limit. Any key in the compared range fails
+      // them, even one that is no candidate's. If only such keys were found (`undecided`), this enters without a
+      // condition.
       let entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'ifSameLimit', signal);
       if (entry === 'undecided') entry = await this.#enter('always', signal);
       if (typeof entry === 'string') throw new LeaseError('internal', 'the queue was not entered');
@@ -121,7 +128,8 @@ export class Candidate {
     const admitted = await this.#underSession(async (signal) => {
       const isFree = (view: QueueView): boolean => findBlockers(this.#queueKey.mode, view) === undefined;
       let entry = await this.#enter('ifFree', signal);
-      // Reads first, because a key that enters only to leave could make another try fail.
+      // `undecided`: the keys found in the way are no candidates, but others may be. A key that enters only to leave
+      // again could make another client's try fail, so this enters only if a read shows that the lock is free.
       if (entry === 'undecided' && isFree(await this.#read(undefined, signal))) {
         entry = await this.#enter('ifSameLimit', signal);
         if (entry === 'undecided') entry = await this.#enter('always', signal);
@@ -154,6 +162,8 @@ export class Candidate {
         const holder = { ...this.#queueKey, ...result, value: this.#value };
         this.#slot = await claimSlot(this.#context.core, holder, this.#wait, stop.signal);
       }
+      // A lease that was idle has only part of its TTL left, so the caller gets the lock only after its pending
+      // renewal.
       if (renewal !== undefined && result !== undefined) await unlessAborted(renewal, stop.signal);
       return result;
     } catch (error) {
@@ -168,8 +178,9 @@ export class Candidate {
   }
 
   /**
-   * Gives up if the candidate learns nothing about its position after `sinceMs`. The next check gets a whole TTL, so
-   * the candidate keeps its place in any outage that its lease survives, and at least the time of any other call.
+   * Gives up if no read confirms the candidate's position after `sinceMs`. The next periodic read (blocker-checks.ts)
+   * is due within `checkIntervalMs`. The candidate should keep its place in any outage that its lease survives, so that
+   * read gets a whole TTL to succeed, or the client's timeout if that is longer.
    */
   #startGiveUpTimer(sinceMs: number): void {
     const { clock, timeoutMs } = this.#context.core;
@@ -181,7 +192,8 @@ export class Candidate {
       const message = `the queue of ${this.#wait.subject} could not be read for ${limitMs} ms`;
       this.#stop.abort(new LeaseError('unavailable', message, { retryable: true }));
       this.#handle.discard();
-      // Such a session has no name for a second key.
+      // A session that names its key as etcd does may have only one key, so the caller cannot try again under it. Its
+      // renewals stop, and its lease expires.
       if (session.isSingleKey) void session.lease.detach();
       this.#onGiveUp?.();
     });

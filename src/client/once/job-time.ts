@@ -1,7 +1,12 @@
 /**
- * Finds the time at which a call of `once` was made, whatever the caller's clock says. A leasehold cluster reports its
- * members' clocks. etcd does not, so there the job's time is that of its last run, plus the age of a lease that this
- * run has granted. A run by a clock that is ahead then shifts the later occurrences, but does not suppress them.
+ * Finds the time at which a call of `once` with `every` was made, even if the caller's clock is wrong. The result, the
+ * *job's time*, is the caller's clock plus a correction, and decides which period the call belongs to.
+ *
+ * - A leasehold cluster reports its members' clocks, and the correction is the difference from their median.
+ * - etcd reports no clocks. There, each start records the job's time, and grants a lease that is never renewed. The
+ *   recorded time plus the age of that lease is the job's time now, and a caller that is behind it adds whole periods.
+ *   A run by a clock that is ahead therefore shifts the later occurrences, but does not suppress them.
+ *
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped).
  */
 import { elapsedMs, type Instant } from '../clock.ts';
@@ -14,14 +19,14 @@ import { getHeader } from '../wire/codec.ts';
 import { tolerance, toleranceMs } from './occurrences.ts';
 import { clockPrecisionMs, type JobState } from './record.ts';
 
-/** The lease lasts this many periods, within these bounds. */
+/** The lease that measures the time on etcd lasts this many periods, within these bounds. */
 const leasePeriods = 100;
 const leaseMsMin = 60_000;
 const leaseMsMax = 1e12;
 
 /** What a client remembers of a job that is timed by leases. */
 export interface LeaseTiming {
-  /** The leases that it has granted. It revokes no others, because the record's writer could name any lease. */
+  /** The leases that this client has granted. The record could name any lease, so the client revokes only these. */
   readonly leases: Set<string>;
   hasWarned: boolean;
 }
@@ -37,6 +42,7 @@ export class JobTime {
   readonly #context: TimingContext;
   readonly #job: { readonly subject: string; readonly keyText: string };
   readonly #called: Instant;
+  /** The job's time minus the caller's clock, as found by `measure`. */
   #correctionMs = 0;
   #isFromCluster = false;
 
@@ -67,7 +73,10 @@ export class JobTime {
     return clocksMs.length > 0 && readMs > this.#agreementMs();
   }
 
-  /** Rejects with `invalid_argument` if the last period lies in the cluster's future, because none could start. */
+  /**
+   * Sets the correction from a read of the job's keys. If the last period lies in the cluster's future, no period could
+   * start until then, so this rejects with `invalid_argument`.
+   */
   async measure(state: JobState, settings: CallSettings): Promise<void> {
     const { clocksMs, record, modRevision } = state;
     const { period } = record ?? {};
@@ -78,7 +87,7 @@ export class JobTime {
       return;
     }
     const clusterMs = clusterTimeMs(clocksMs, ownMs);
-    // The scheduler fires by the caller's clock, so that is preferred if it is about right.
+    // The caller's scheduler, such as a timer, fires by the caller's clock. So a small difference is not corrected.
     this.#correctionMs = Math.abs(clusterMs - ownMs) <= this.#agreementMs() ? 0 : Math.floor(clusterMs - ownMs);
     if (period !== undefined && period.startMs > clusterMs + this.everyMs + 2 * this.#agreementMs()) {
       const [last, now] = [period.startMs, clusterMs].map((ms) => new Date(ms).toISOString());
@@ -89,11 +98,15 @@ export class JobTime {
     }
   }
 
-  /** A lower bound, so that a step forward during the call is not added to a correction that was measured before it. */
+  /**
+   * The job's time now. The wall clock may be set forward during the call, and that jump would be added to a correction
+   * that already makes up for it. So only monotonic time is counted since the call.
+   */
   #nowMs(): number {
     return this.calledMs + Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
   }
 
+  /** How far the caller's clock may differ from the cluster's and still count as right. */
   #agreementMs(): number {
     return Math.max(clockPrecisionMs, toleranceMs(this.everyMs));
   }
@@ -103,26 +116,28 @@ export class JobTime {
     const everyMs = this.everyMs;
     if (period.lease === '0') return 0;
     const ageMs = await this.#readAgeMs(period.lease, modRevision, settings);
-    // An upper bound, so that a step back during the call does not count as being behind.
+    // How far the caller's clock is behind the recorded time. A wall clock that was set back during the call would seem
+    // further behind than it was at the call, so this uses `elapsedMs`, which ignores a backward jump.
     const behindMs = period.timeMs - this.#called.wallMs - elapsedMs(this.#context.core.clock, this.#called);
-    // Without the lease, only a clock that is clearly behind assumes that a period has passed. It could wait for years.
+    // If the lease is gone, the time since the last start is unknown. A caller that is clearly behind would skip the
+    // job until its clock passes the recorded time, which could take years. So it assumes that one period has passed.
     const passedMs = ageMs ?? (behindMs > everyMs * (1 - tolerance) ? everyMs : 0);
     const periods = Math.max(0, Math.floor((behindMs + passedMs) / everyMs + tolerance));
     if (periods > 0) this.#warnOfClock(periods, period);
     return periods * everyMs;
   }
 
-  /** Returns a lower bound; undefined if the lease does not exist. */
+  /** Returns a lower bound of the time since the lease was granted; undefined if the lease is gone. */
   async #readAgeMs(lease: string, modRevision: bigint, settings: CallSettings): Promise<number | undefined> {
     const request = { ID: BigInt(lease) };
     const response = await this.#context.core.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
     // The remaining TTL is rounded down, and a change of leader can only raise it.
     if (response.TTL >= 0n) return Math.max(0, Number(response.grantedTTL - response.TTL - 1n) * 1_000);
-    // A member that has not applied the record may not know its lease either.
+    // A member that has not applied the record may not know its lease either, so the lease does not count as gone.
     return getHeader(response).revision < modRevision ? 0 : undefined;
   }
 
-  /** Returns the fields with which a new period's record tells the time. */
+  /** Returns the time fields of a new period's record. On etcd, it also grants the lease that they name. */
   async stamp(
     host: string,
     last: PeriodRecord | undefined,

@@ -1,7 +1,16 @@
 /**
  * Implements `client.once`. A call reads the job's record, and skips if its occurrence has been started. Otherwise it
  * takes the job's lock, records the start on condition that the record is unchanged, and runs the job. While the lock
- * is held by another run, it reads again at intervals.
+ * is held by another run, it reads again at intervals. ../listing/jobs.ts describes the keys and their terms.
+ *
+ * The type of the request's `schedule` says how the call finds its occurrence:
+ *
+ * - A number is the period of `every`. The occurrence is the period in which the call was made (job-time.ts).
+ * - A `Cron` is an expression. The occurrence is its time for this call (`timeOfCall`). The call also advances the
+ *   job's stored schedule, by which the cluster judges whether the job is overdue.
+ * - A string is the name of the occurrence, and may be a time. If the job also runs by `cron` or `every`, a call that
+ *   names a time is a *backfill*: an extra call for that time (docs/decisions/0075).
+ *
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped), F12 (runs do not overlap).
  */
 
@@ -42,10 +51,14 @@ import { type OnceContext, Starter } from './start.ts';
 /** What one read has shown. */
 interface Observation extends JobState {
   readonly occurrence: Occurrence;
-  /** The last start is this call's, which then could not run the job. */
+  /**
+   * This call recorded the last start, but did not run the job, for example because it lost the lock. The occurrence
+   * then still counts as new for this call.
+   */
   readonly isOwnStart: boolean;
 }
 
+/** The default timeout of a call that names its occurrence, and so has no period to wait for. */
 const namedTimeoutMs = 3_600_000;
 /** The longest default wait of a client that has never reached the cluster, and whose endpoints may be wrong. */
 const unreachedMsMax = 60_000;
@@ -133,12 +146,19 @@ export class OnceCall {
     }
   }
 
-  /** Even a call that does not wait lets another one that has just taken the lock record its start. */
+  /**
+   * Whether another call may have just taken the lock, and not yet recorded its start. `busy` would then hide that the
+   * occurrence is about to run. So even a call with a timeout of 0 reads again, for up to `startMsMax`.
+   */
   #mayBeStarting({ reason, lastRun }: Skipped): boolean {
     const isRecent = elapsedMs(this.#context.core.clock, this.#called) < startMsMax;
     return this.#request.timeoutMs === 0 && reason === 'busy' && lastRun?.result !== 'running' && isRecent;
   }
 
+  /**
+   * A call from within the job's own run waits for the end of that run, which never comes if the run awaits the call.
+   * So it is rejected if the run is still going after `callbackGraceMs`.
+   */
   #rejectOwnWait(): void {
     const { core } = this.#context;
     const { name, subject } = this.#request;
@@ -156,7 +176,10 @@ export class OnceCall {
     return (calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax)) - elapsedMs(clock, this.#waitStart);
   }
 
-  /** The caller's timeout bounds each request. The default does not, because a period may be very short. */
+  /**
+   * Returns the settings for one request. The caller's timeout also bounds each request. The default timeout does not,
+   * because it is one period, which may be too short for a request.
+   */
   #settings(): CallSettings {
     const { options, timeoutMs = 0 } = this.#request;
     const remainingMs = Math.max(1, this.#remainingMs());
@@ -185,14 +208,20 @@ export class OnceCall {
     return started ?? this.#skip('busy', observation);
   }
 
-  /** Whether the call names a time of a job that runs by `cron` or `every` at `atMs`. Its scheduler names none. */
+  /**
+   * Whether the call names a time, and the job runs by `cron` or `every` at `atMs`. The regular calls of such a job
+   * name no occurrence, so this one is a backfill. For any other job, a call that names a time may be its regular call.
+   */
   #isBackfill({ scheduled, record }: Observation, atMs: number): boolean {
     const { schedule } = this.#request;
     if (typeof schedule !== 'string' || parseTimeMs(schedule) === undefined) return false;
     return scheduled !== undefined || (record?.period?.startMs ?? 0) > atMs - periodAgeMsMax;
   }
 
-  /** A backfill with a mistyped date would make the job skip that time when it comes. */
+  /**
+   * A backfill with a mistyped date could record a future time as run, and the job would skip that time when it comes.
+   * So a backfill must name a past time, within the tolerance for clocks.
+   */
   #rejectFutureTime(observation: Observation): void {
     const { clocksMs, scheduled, occurrence } = observation;
     const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
@@ -203,7 +232,10 @@ export class OnceCall {
     throw invalidArgument(`${occurrence.name} lies in the future of ${this.#request.subject}: ${remedy}`);
   }
 
-  /** A late call does not make up a scheduled time within a pause. A backfill does, even during the pause. */
+  /**
+   * Whether a pause prevents this run. While the job is paused, only a backfill runs. After the pause, a late call with
+   * `cron` still does not run a time that lay within it.
+   */
   #isPaused(observation: Observation): boolean {
     const { pauses, clocksMs, occurrence } = observation;
     const pause = activePause(pauses, clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
@@ -211,7 +243,10 @@ export class OnceCall {
     return this.#request.schedule instanceof Cron && isInPause(occurrence.startMs as number, pauses);
   }
 
-  /** Keeps a job from becoming overdue for a time that was started by its name, or is unknown. */
+  /**
+   * A call with `cron` skips its time if a backfill has started it, or if it may have run (`isUnknown`). The stored
+   * schedule may still expect that time, and the job would become overdue. So this advances the schedule past it.
+   */
   async #passTime(observation: Observation, isUnknown: boolean): Promise<void> {
     const { schedule } = this.#request;
     const { scheduled, occurrence } = observation;
@@ -231,7 +266,8 @@ export class OnceCall {
     if (last === undefined && this.#time?.isImprecise(state)) state = await read();
     const isOwnStart = this.#starter.isOwnStart(state);
     if (typeof schedule === 'string') return { ...state, occurrence: occurrenceNamed(schedule, state), isOwnStart };
-    // A call keeps its period, unless it has only a lease for the time, and another call has changed the record.
+    // A call that reads again keeps the period that it found first. The exception is etcd, which reports no clocks.
+    // There the job's time derives from the record, so it is measured again if another call has changed the record.
     const keepsPeriod =
       last !== undefined && (isOwnStart || last.clocksMs.length > 0 || last.modRevision === state.modRevision);
     if (keepsPeriod) return { ...state, occurrence: last.occurrence, isOwnStart };
@@ -255,13 +291,17 @@ export class OnceCall {
     this.#offsetMs = offsetMs;
     // Measured back from now, because the caller's clock may have been corrected since the call.
     const calledMs = core.clock.wallMs() + offsetMs - (core.clock.monotonicMs() - this.#called.monotonicMs);
+    // An instance with other time zone data may have run this local time at another instant, which is then used.
     const timeMs = asStoredMs(cron, state.scheduled, timeOfCall(cron, Math.floor(calledMs)));
     const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeMs);
     this.#observation = { ...state, occurrence, isOwnStart: this.#starter.isOwnStart(state) };
     return this.#observation;
   }
 
-  /** Tells operators when the job is due next, and whether times have passed without a run. */
+  /**
+   * Returns the schedule's value once this call's time is done. It tells operators when the job is due next, and which
+   * times have passed without a run. With `givesUpOwn`, this call's time is one of those.
+   */
   #scheduleAfter(cron: Cron, observation: Observation, givesUpOwn = false): ScheduleValue {
     const { occurrence, scheduled, pauses } = observation;
     const timeMs = occurrence.startMs as number;
@@ -269,6 +309,8 @@ export class OnceCall {
     if (timeMs <= scheduled.afterMs) return observation;
     const { catchUpMs } = scheduled;
     const afterMs = skipPauses(cron, scheduled.afterMs + cron.lagMs(scheduled), pauses, timeMs);
+    // A `client.schedule` with `catchUp` may still have earlier times to run. Advancing the schedule past them would
+    // lose them, so the call is rejected.
     const owedMs = firstUnmissedMs(cron, afterMs, timeMs, catchUpMs);
     if (owedMs < timeMs) {
       const remedy = 'start an instance with the schedule first, or give up its times with "leasectl unschedule"';

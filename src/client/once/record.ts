@@ -1,4 +1,7 @@
-/** Reads and writes the record and the schedule of one job, and the keys of the named occurrences that have left it. */
+/**
+ * Reads and writes the keys of one job, which ../listing/jobs.ts describes: its record, its schedule and its archive.
+ * The record holds only the latest named occurrences, and the archive has a key for each earlier one.
+ */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
@@ -35,12 +38,15 @@ export interface JobState extends ScheduleValue {
   readonly record: JobRecord | undefined;
   /** Of the record; 0 if there is none. */
   readonly modRevision: bigint;
-  /** The state of the caller's named occurrence when it left the record, if it has. */
+  /** What the archive has for the occurrence that was passed to `read`; empty if it has nothing. */
   readonly archived: readonly StartedOccurrence[];
   /** The mod revision of the schedule's key, or 0. */
   readonly scheduleRevision: bigint;
   readonly isLocked: boolean;
-  /** The time of the cluster's latest recovery if the job is older, or 0. The keys may lack runs from before it. */
+  /**
+   * When the cluster's latest recovery began, if the job's keys existed before it; otherwise 0. A recovery, such as a
+   * restore from a backup, loses history, so the keys may lack runs from before this time.
+   */
   readonly recoveredMs: number;
   /** The members' Unix times during the read. etcd reports none. */
   readonly clocksMs: readonly number[];
@@ -55,9 +61,11 @@ type Change = Pick<RequestOf<'txn'>, 'compare' | 'success'>;
 
 /** The members learn each other's clocks only this precisely. */
 export const clockPrecisionMs = 1_000;
-/** A recovery that lies further ahead was timed by a wrong clock, and would stop the job until then. */
+/**
+ * A recovery that lies further ahead was timed by a wrong clock. It would stop the job until then, so it is ignored.
+ */
 const recoveryAheadMsMax = 300_000;
-/** How long an occurrence is remembered after it has left the record. */
+/** How long an occurrence is kept in the archive, at least. */
 const archiveMs = 400 * 86_400_000;
 
 export class RecordStore {
@@ -93,10 +101,14 @@ export class RecordStore {
     return new LeaseError(error.code, `${subject}: ${error.message}; ${remedy}`, { cause: error });
   }
 
-  /** Rejects with `invalid_argument` if the key has another value than a record, which must not be overwritten. */
+  /**
+   * Reads the job's keys at one revision, including the archive's entry for `occurrence`. A key may hold a value that
+   * is not a job's, which must not be overwritten, so this then rejects with `invalid_argument`.
+   */
   async read(settings: CallSettings, occurrence?: string): Promise<JobState> {
     const { calls, clock } = this.#core;
-    // Release 0.6.0 has archived a time as it was spelled.
+    // A name that is a time has several spellings. It is archived under one of them, `identityOf`, but release 0.6.0
+    // used the caller's. So both keys are read.
     const names = occurrence === undefined ? [] : [...new Set([occurrence, identityOf(occurrence)])];
     const archiveKeys = names.map((name) => ({ key: this.#archiveKey(name) }));
     const success = [{ key: this.#key }, this.#queue, { key: this.#scheduleKey }, ...archiveKeys].map(toRangeOp);
@@ -152,7 +164,10 @@ export class RecordStore {
     return kv !== undefined && decodeUtf8(kv.value) === text ? kv.modRevision : undefined;
   }
 
-  /** Requires the schedule that `state` has, and replaces it if there is a `value`. An empty one deletes the key. */
+  /**
+   * Returns the parts of a transaction that require the schedule's key to be unchanged since the state was read, and
+   * store `value`, if given. A value with neither an expression nor a pause deletes the key.
+   */
   scheduleChange(
     value: ScheduleValue | undefined,
     { scheduleRevision }: JobState,
@@ -187,7 +202,9 @@ export class RecordStore {
     return (await this.#core.calls.call('deleteRange', { key: this.#scheduleKey }, plan, settings)).deleted > 0n;
   }
 
-  /** Returns the operations that give an occurrence its own key, and delete the oldest such key if its time is over. */
+  /**
+   * Returns the operations that add an occurrence to the archive, and delete its oldest key if `archiveMs` has passed.
+   */
   async archiveOps({ occurrence, ...state }: NamedOccurrence, settings: CallSettings): Promise<Ops> {
     const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
     const success = [toRangeOp({ ...oldestFirst, ...this.#archive, limit: 1n })];

@@ -63,23 +63,29 @@ export class Schedule implements AsyncDisposable {
   readonly #stopRun = new AbortController();
   readonly #mirror: JobMirror;
   #done: Promise<void> | undefined;
-  /** The expression by which it waits now: its own, or an earlier one that still has a time to run (see `#locate`). */
+  /** The expression in use: this instance's, or a stored one that still has a time to run (see `#locate`). */
   #cron: Cron;
   /** The cluster's time at the first read. */
   #openedMs: number | undefined;
-  /** Whether the cluster has had this instance's expression. */
+  /** Whether the schedule's key has held this instance's expression at any time since the instance opened. */
   #wasStored = false;
-  /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
+  /** `Position.afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
   #sinceMs: number | undefined;
-  /** The latest time whose start it has seen. A cluster that was restored from a backup may have forgotten that. */
+  /**
+   * The latest scheduled time that this instance has seen started. A cluster that was restored from a backup may have
+   * forgotten that start, and the time must not run again.
+   */
   #startedMs = 0;
   /** The cluster's time minus this machine's. */
   #offsetMs = 0;
-  /** The work for which it is waiting. */
+  /** The work for which this instance is waiting for its turn. */
   #waiting: { readonly id: string; readonly turn: Turn } | undefined;
-  /** Its last run. An instance that has stored the expression first counts as having made the run before that. */
+  /**
+   * This instance's last run. The instance whose run was the job's last, and succeeded, goes first among equally busy
+   * ones (`Standing.isIncumbent`). One that writes the schedule in `#register` counts as having made the last run.
+   */
   #last: { readonly token: bigint | undefined; readonly succeeded: boolean } | undefined;
-  /** The latest occurrence that has failed here. */
+  /** The latest occurrence that has failed in this instance. */
   #failed: string | undefined;
   /** The consecutive steps that have failed, or lost a race. */
   #polls = 0;
@@ -136,8 +142,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stores this instance's expression and `attempts`, unless the cluster has them. An earlier expression may still have
-   * a time to run, which replacing it would lose. It then stays, and a later step replaces it.
+   * Stores this instance's expression and `attempts`, unless the cluster has them. The stored expression may still have
+   * a time to run, which would be lost if it were replaced now. In that case it stays, and a later step replaces it.
    */
   async #register(signal: AbortSignal): Promise<void> {
     const { catchUpMs, attempts } = this.#request;
@@ -229,8 +235,9 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Returns the position by the copy of the keys, or undefined if they must be read. They must also be if the job seems
-   * to have run a time that is well in the future: some clock is then wrong, and only a read compares the clocks.
+   * Returns the position according to the copy of the keys, or undefined if the keys must be read. If the job seems to
+   * have run a time that is well in the future, some clock is wrong. Only a read compares the clocks, so the result is
+   * then undefined too.
    */
   #locateFromCopy(): Position | undefined {
     const observation = this.#mirror.observe();
@@ -264,7 +271,7 @@ export class Schedule implements AsyncDisposable {
     // A start far in the future came from a wrong clock. Remembered, it would keep the job from running until then.
     const startedMs = state.record?.period?.startMs ?? 0;
     if (startedMs <= nowMs + overdueMs) this.#startedMs = Math.max(this.#startedMs, startedMs);
-    // After a deploy that changes the expression, the stored one applies until it has run the times that it owes.
+    // After a deploy that changes the expression, the stored one applies while it has a time to run (see `owingCron`).
     const owing = this.#wasStored ? undefined : owingCron(own, state, Math.min(nowMs, this.#openedMs), nowMs);
     const cron = owing ?? own;
     const sinceMs = Math.min(nowMs, this.#sinceMs ?? this.#openedMs);
@@ -287,6 +294,7 @@ export class Schedule implements AsyncDisposable {
     const { host, pid } = this.#context.locks.identify({});
     const failedHere = (run: JobRun): boolean =>
       run.host === host && run.result !== 'succeeded' && isRunOf(run, plan.occurrence);
+    // An instance waits longer for an occurrence that has failed on its host (1), and longest if it failed itself (2).
     const failures = this.#failed === plan.occurrence.name ? 2 : Number(runs.some(failedHere));
     // A process in a crash loop has a new ID each time, so a lost run on this host counts as its own.
     const own = runs.find((run) => run.host === host && (run.pid === pid || run.result === 'lost'));
@@ -313,8 +321,9 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * After this write, no instance will look at the times that it passes. Its response may be lost, or the process may
-   * crash, so they are reported before it. A race can therefore report one twice.
+   * Reports the missed times, or the lost run, that the plan's write will move past. No instance looks at them after
+   * that write, and its response may be lost or the process may crash. So they are reported before it, and two
+   * instances that race can both report them.
    */
   #reportVanishing(plan: Work, { state }: Position): void {
     const last = state.record?.lastRun;

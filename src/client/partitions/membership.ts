@@ -1,7 +1,11 @@
 /**
- * An instance's part in a group, for as long as one lease lasts (docs/decisions/0076). Every instance keeps its state
- * in a key, and watches the keys of all. The oldest adds the plan to its own key, and the others remember it for their
- * turn.
+ * An instance's membership of a group of partitions, for as long as one lease lasts (docs/decisions/0076). Every
+ * instance keeps its state in a key, and watches the keys of all instances. The oldest instance also writes the *plan*
+ * (plan.ts) to its key, which gives each instance its *share* of the partitions. Each plan is derived from the last, so
+ * the other instances remember it in case they become the oldest.
+ *
+ * A watch can miss changes without failing. So the instance also reads the keys every `checkIntervalMs`, and opens a
+ * new view if that check finds a difference.
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
 import { withAnySignal } from '../abort.ts';
@@ -25,7 +29,7 @@ import { findUnanswered, type Member, type Newcomers } from './newcomers.ts';
 import type { PartitionsRequest } from './options.ts';
 import { decodePlan, type Plan, type Planner } from './plan.ts';
 
-/** What outlasts a lease. */
+/** The state that an instance keeps when it loses its lease and joins again. */
 export interface Instance {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
@@ -37,7 +41,7 @@ export interface Instance {
   plan: Plan;
 }
 
-/** `failures` are the latest of each partition that the group reports as failing. */
+/** `failures` maps each partition that any instance reports as failing to its number of consecutive failures. */
 export type ShareListener = (partitions: readonly number[], failures: ReadonlyMap<number, number>) => void;
 
 export class Membership {
@@ -46,11 +50,14 @@ export class Membership {
   readonly #signal: AbortSignal;
   readonly #onShare: ShareListener;
   readonly #members = new WeakMap<KeyValue, Member>();
-  /** The version of the oldest key whose plan was adopted last. */
+  /** The mod revision of the oldest instance's key when the plan was last taken from it. */
   #adoptedRevision = 0n;
-  /** The version of the instance's key that it has replaced last. */
+  /** The mod revision of this instance's key that the last `#write` was to replace. */
   #replacedRevision = 0n;
-  /** What the key should say. It is renewed only at each check, so that many failures cause few writes. */
+  /**
+   * The state to store in the key. If it followed `health` at once, every failure would cause a write. So it is updated
+   * only at each check, and when the instance stops being new.
+   */
   #state: InstanceState;
 
   /** The instance's key must have been put under the session. */
@@ -101,7 +108,10 @@ export class Membership {
     }
   }
 
-  /** Adopts the stored plan, and brings the instance's own key up to date. Returns when a delay ends. */
+  /**
+   * Adopts the stored plan, and brings the instance's own key up to date. Returns the monotonic time at which the
+   * planner's delay ends and this must be called again, or infinity if there is no delay.
+   */
   async #update(view: View): Promise<number> {
     const instance = this.#instance;
     const keys = view.entries().toSorted((a, b) => Number(a.createRevision - b.createRevision));
@@ -121,8 +131,10 @@ export class Membership {
     const nowMs = instance.core.clock.monotonicMs();
     const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);
     const { derive, dueMs } = instance.planner.next(instance.plan, candidates, nowMs);
+    // The view does not show the last write yet. Another write would compare the same old revision, and fail.
     if (own.modRevision === this.#replacedRevision) return dueMs;
     const value = encodeInstance(this.#state, own === oldest ? derive() : undefined);
+    // After a join, some instances must show that they are alive by writing their keys, even unchanged (newcomers.ts).
     const mustAnswer = findUnanswered(members).some(({ id }) => id === ownId);
     if (mustAnswer || Buffer.compare(value, own.bytes) !== 0) await this.#write(value, own);
     return dueMs;
@@ -146,7 +158,10 @@ export class Membership {
     this.#replacedRevision = modRevision;
   }
 
-  /** A silent watch proves nothing, so this asks for any key that the view has missed, and for the number of keys. */
+  /**
+   * Whether the view has missed nothing. The read returns any key that was written after the view's revision, and the
+   * number of keys, which reveals a deletion.
+   */
   async #isCurrent({ revision, size }: View): Promise<boolean> {
     const { core, request } = this.#instance;
     const range = wireRange({ prefix: instancePrefix(request) }, core.namespace);
@@ -157,9 +172,12 @@ export class Membership {
   }
 
   /**
-   * Retries for as long as any outage that the lease survives. An instance that can only renew its lease must leave, or
-   * it would keep a share that it cannot take. An alarm affects all instances alike, and is retried until it ends. A
-   * call that a blocked event loop has made time out says nothing about the cluster.
+   * Retries transient errors for the TTL or the client's timeout, whichever is longer, which covers any outage that the
+   * lease survives. If only its renewals succeeded, an instance would keep a share that it cannot work on. So this then
+   * rejects, and the instance leaves. There are two exceptions:
+   *
+   * - An alarm affects all instances alike, so it is retried until it ends.
+   * - A call that times out while the event loop is blocked says nothing about the cluster, so the limit starts again.
    */
   async #retry<T>(action: () => Promise<T>): Promise<T> {
     const { core, request } = this.#instance;

@@ -1,4 +1,7 @@
-/** Calls that are sent in one message. Each is settled as its own RPC would have been. */
+/**
+ * One batch: several unary calls that are sent in one message of a `BatchStream` (docs/internals/client.md#batches).
+ * Results arrive in any order. Each call has its own timeout and signal, and is settled as its own RPC would have been.
+ */
 import type { AsyncResource } from 'node:async_hooks';
 import { onAbort } from '../abort.ts';
 import type { Clock, Timer } from '../clock.ts';
@@ -19,7 +22,7 @@ export interface BatchedCall {
   readonly reject: (failure: unknown) => void;
 }
 
-/** A member never ends a batch with these. They come from a server or proxy that has run none of its calls. */
+/** A member never ends a batch with these codes. They come from a server or proxy that has run none of its calls. */
 const unsupportedCodes: readonly number[] = [
   grpcCodes.unimplemented,
   grpcCodes.permissionDenied,
@@ -34,15 +37,21 @@ export class Batch implements StreamSink {
   readonly #pending: Map<number, BatchedCall>;
   readonly #unsubscribes: (() => void)[] = [];
   readonly #stream: BatchStream;
-  /** The results that have not arrived, including those of calls that were given up. */
+  /** The number of results that have not arrived, including those of calls that timed out or were cancelled. */
   #missingCount: number;
   #timer: Timer | undefined;
   /** When results last arrived. */
   #progressMs = Number.NEGATIVE_INFINITY;
-  /** Calls that were given up last. They fail when the end of the stream shows whether they were sent. */
+  /**
+   * The calls whose timeout or cancellation left no call pending, and so cancelled the stream. Only the end of the
+   * stream shows whether they were sent, so `end` rejects them.
+   */
   readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
 
-  /** The calls must have the stream's metadata. `onUnsupported` receives those that are safe to send alone. */
+  /**
+   * The calls must have the stream's metadata. `onUnsupported` is called if the server seems not to serve batches. It
+   * receives the calls that are known not to have run, which are safe to send again as RPCs of their own.
+   */
   constructor(
     clock: Clock,
     stream: BatchStream,
@@ -89,6 +98,8 @@ export class Batch implements StreamSink {
       return;
     }
     if (this.#pending.size > 0) return;
+    // Results of abandoned calls may still arrive, and the next batch would take them for its own. So the stream is
+    // reused only if none is missing.
     if (this.#missingCount === 0) this.#stream.finishBatch();
     else this.#stream.cancel();
     this.end(undefined);
@@ -106,7 +117,9 @@ export class Batch implements StreamSink {
       this.#onUnsupported(calls);
       return;
     }
-    // A proxy that routes by path may have passed the batch to another service, which can respond with anything.
+    // No member has responded on this stream. A proxy that routes by path may have passed the batch to another service,
+    // which can respond with anything. So batches count as unsupported, but these calls may have run, and are not
+    // resent.
     if (!hasResults && isSent && calls.length > 0) this.#onUnsupported([]);
     for (const call of calls) call.reject(isSent ? toUnknownOutcome(failure) : failure);
   }
@@ -125,7 +138,10 @@ export class Batch implements StreamSink {
     if (this.#pending.size > 0) this.#timer = this.#clock.after(nextMs - nowMs, () => this.#checkTimeouts());
   }
 
-  /** The RPC is cancelled with the last call. Until then, the member may still run the others. */
+  /**
+   * Fails calls that timed out or were cancelled. All calls share one RPC, so it is cancelled only when no other call
+   * is pending. Until then, the member may still run the abandoned calls, so they count as sent.
+   */
   #abandon(indexes: readonly number[], code: number, text: string): void {
     const calls = indexes.flatMap((index) => this.#pending.get(index) ?? []);
     if (calls.length === 0) return;
@@ -143,7 +159,10 @@ function deadlineMs({ startMs, options }: BatchedCall): number {
   return startMs + (options.wholeMs ?? options.timeoutMs);
 }
 
-/** The status of a batch says nothing about its calls, even if it would mean "not applied" for a single one. */
+/**
+ * Returns the failure of a call whose batch was sent, but ended without its result. The call may have been applied,
+ * even if the batch's status would mean "not applied" for a single RPC. Such a status is therefore replaced.
+ */
 function toUnknownOutcome(failure: CallFailure | undefined): CallFailure {
   if (failure !== undefined && toLeaseError(failure, 'write').mayHaveApplied) return failure;
   const status = `gRPC status ${failure?.grpcCode ?? 0}`;

@@ -1,6 +1,11 @@
 /**
- * The side of `maxBlocked` in the client's own thread. It tells the worker thread which leases to renew and for how
- * long, and counts the renewals that members have acknowledged to it. Only this side decides whether a lease is held.
+ * With the client option `maxBlocked`, a worker thread (keeper.ts) also renews the client's leases, so that they
+ * survive a blocked event loop (docs/decisions/0077). This is the side in the client's own thread. It tells the worker
+ * thread which leases to renew, and counts the renewals that members have acknowledged to that thread. Only this side
+ * decides whether a lease is held.
+ *
+ * A process that stays blocked must lose its leases. So this side sends heartbeats, and the worker thread stops
+ * renewing when they have been missing for `maxBlocked`.
  * Invariants: F16 (leases are kept during a blocked event loop).
  */
 
@@ -16,13 +21,13 @@ import type { LostReason, TrackedLease } from '../tracked-lease.ts';
 import { WakeTimer } from '../wake-timer.ts';
 import type { FromWorker, Port, ToWorker } from './messages.ts';
 
-/** Why the worker thread has renewed nothing since. */
+/** A failure of the worker thread. It is cleared when that thread next reports a member's response to a renewal. */
 interface Failure {
   readonly reason: string;
   /** Its first and last report, in monotonic ms. */
   readonly sinceMs: number;
   readonly lastMs: number;
-  /** When this thread sent its first successful request after that, which shows that the cluster was available. */
+  /** When the client's own thread sent its first successful grant or renewal after `sinceMs`. */
   servedMs?: number;
   hasWarned?: boolean;
 }
@@ -31,7 +36,10 @@ const heartbeatMsMin = 10;
 const heartbeatMsMax = 1_000;
 /** After an outage, the worker thread may need this much longer than this one to reach a member. */
 const recoveryMsMax = 5_000;
-/** A worker thread that reports nothing for this long has a stream again, even if no renewal was due. */
+/**
+ * A worker thread that reports no failure for this long is taken to have reconnected, even if no renewal was due to
+ * show it. Its next failure counts as a new one.
+ */
 const retryMsMax = 15_000;
 
 export class LeaseOwner implements RenewalPartner {
@@ -41,6 +49,7 @@ export class LeaseOwner implements RenewalPartner {
   readonly #maxBlockedMs: number;
   readonly #heartbeatMs: number;
   readonly #timer: WakeTimer;
+  /** A lease ID can be granted again, so messages name a lease by a serial number that is used only once. */
   readonly #serials = new Map<TrackedLease, number>();
   readonly #leases = new Map<number, TrackedLease>();
   /** The listeners of the keys that the worker thread watches, by serial. */
@@ -79,7 +88,8 @@ export class LeaseOwner implements RenewalPartner {
       if (message.type === 'renewed') this.#renewer.confirm(lease, message.sent, message.ttlMs);
       else missing.set(lease, message.reason);
     }
-    // Their listeners may check other leases, whose renewals must have been counted by then.
+    // The listener of a lost lease or a deleted key may check whether other leases are held. Those could seem expired
+    // if their renewals had not been counted yet, so losses and deletions are reported last.
     for (const [lease, reason] of missing) this.#renewer.reportNotFound(lease, reason);
     for (const [serial, cause] of deleted) this.#watches.get(serial)?.(cause);
   }
@@ -87,7 +97,7 @@ export class LeaseOwner implements RenewalPartner {
   watchKey({ key, token, revision }: HeldKey, onDeleted: (cause: DeletionCause | undefined) => void): () => void {
     const serial = ++this.#lastWatchSerial;
     this.#watches.set(serial, onDeleted);
-    // A message would carry the whole buffer of which the key is a view.
+    // The key may be a view of a larger buffer, all of which a message would carry. So the key is copied.
     this.#port.send({ type: 'watch', serial, held: { key: Uint8Array.from(key), token, revision } });
     return () => {
       if (this.#watches.delete(serial)) this.#port.send({ type: 'unwatch', serial });
@@ -126,7 +136,10 @@ export class LeaseOwner implements RenewalPartner {
     warnOnce(this.#failure);
   }
 
-  /** An outage is no fault of the thread, and has its own events and errors. */
+  /**
+   * Records a failure that the worker thread reports. In an outage both threads fail, and the client reports that in
+   * other ways. So this warns only if the worker thread still fails `recoveryMsMax` after this thread has succeeded.
+   */
   #onFailed(reason: string): void {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#failure;
@@ -139,7 +152,10 @@ export class LeaseOwner implements RenewalPartner {
     if (this.#leases.size > 0) this.#port.send({ type: 'heartbeat', untilMs: this.#scheduleHeartbeat() });
   }
 
-  /** Returns until when the worker thread may renew. A block can begin just before the next heartbeat is due. */
+  /**
+   * Returns the monotonic time until which the worker thread may renew. The event loop can become blocked just before
+   * the next heartbeat is due, so `maxBlocked` counts from that heartbeat.
+   */
   #scheduleHeartbeat(): number {
     const nextMs = this.#clock.monotonicMs() + this.#heartbeatMs;
     this.#timer.schedule(nextMs);
