@@ -66,5 +66,5 @@ test.each(['recordLoss', 'release'])('after the holder gave up in time, %s recor
   const held = await cluster.until(cluster.client().lock('job'));
   held.giveUp();
   await cluster.until(held[method]({}));
-  expect((await why(cluster, 'job'))[0]?.[1]).toContain('had lost it before');
+  expect((await why(cluster, 'job'))[1]?.[1]).toContain('had lost it before');
 });
