@@ -81,7 +81,8 @@ export class CheckpointScheduler {
     const grantedMs = this.#table.grantedMsAt(slot);
     const soonMs = addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), firstCheckpointDelayMs(grantedMs)));
     const isKnown = deadlineMs !== undefined && this.#table.remainingMsAt(slot) === 0;
-    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -firstCheckpointDelayMs(grantedMs))) : soonMs);
+    const remainingMs = grantedMs - firstCheckpointDelayMs(grantedMs);
+    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -remainingMs)) : soonMs);
   }
 
   /** Repeats all checkpoints for `Primary.repeatCheckpoints`. Each `decide` handles a batch of slots. */
