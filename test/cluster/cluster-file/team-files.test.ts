@@ -89,7 +89,7 @@ test('A3: the withdrawn shared file stays withdrawn after a start-over, also in 
   await restart();
   expect(await works('client')).toEqual([false]);
   const { out } = await runPrinted(output, 'billing');
-  expect(out).toMatch(/Enabled authentication.*Added billing.*shared client.json still reaches everything/s);
+  expect(out).toMatch(/Enabled authentication.*Added billing.*shared client.json has not been used/s);
   expect(await works('client', 'billing', 'keys/teams/billing')).toEqual([false, false, true]);
 });
 
@@ -196,6 +196,7 @@ test('the files from a start-over by 0.6, which kept the secret, keep working', 
   writeFileSync(cluster.memberFile, formatMemberFile({ ...file, member, client }));
   expect((await run('get', 'a')).err).toContain('this member is from before the --start-over');
   await restart();
+  expect(await works('keys')).toEqual([true]);
   await admin('team', 'add', 'billing', `--out=${at('billing')}`);
   expect(await works('keys', 'billing')).toEqual([true, true]);
 });

@@ -279,11 +279,11 @@ async function findAccounts(context: Context, team: string): Promise<readonly Ac
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
   const lastUses = await findLastUses(context);
   await deleteUsers(context, accounts);
-  await waitForMembers(context);
+  const absent = await waitForMembers(context);
   const used = accounts.flatMap(({ user }) => lastUses.uses.get(user) ?? []);
   return [
     ...used.map((use) => `A withdrawn file was last used ${describeUse(use, lastUses)}.`),
-    ...lastUses.absent.map(
+    ...absent.map(
       (name) => `${name} does not respond. If you force a new cluster from it before it has caught up, repeat this.`,
     ),
   ];

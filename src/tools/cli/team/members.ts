@@ -6,12 +6,16 @@ import type { Context } from '../context.ts';
 const pollMs = 200;
 const pollsMax = 25;
 
-/** Waits, for a few seconds at most, until the members that respond have applied all changes so far. */
-export async function waitForMembers(context: Context): Promise<void> {
+/**
+ * Waits, for a few seconds at most, until the members that respond have applied all changes so far. Returns the names
+ * of those that do not respond.
+ */
+export async function waitForMembers(context: Context): Promise<readonly string[]> {
   const { raftIndex } = await context.call('status', {}, 'read');
-  for (let poll = 0; poll < pollsMax; poll++) {
+  for (let poll = 1; ; poll++) {
     const members = await lookAtMembers(context);
-    if (members.every(({ report }) => !report || report.appliedIndex >= raftIndex)) return;
+    const isDone = poll === pollsMax || members.every(({ report }) => !report || report.appliedIndex >= raftIndex);
+    if (isDone) return members.filter(({ report }) => !report).map(({ name }) => name);
     await sleep(pollMs);
   }
 }
