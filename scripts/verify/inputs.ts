@@ -41,6 +41,7 @@ const ciOnlyPaths = [
   'scripts/tidy.ts',
   'scripts/verify.ts',
   'typedoc.json',
+  'scripts/screenshot.ts',
 ];
 
 const isPage = (path: string): boolean => path.endsWith('.md');
