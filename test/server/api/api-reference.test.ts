@@ -48,7 +48,8 @@ test('the listed HTTP endpoints have the documented status', async () => {
   const statuses = new Map<string, number>();
   for (const [, first = '', here] of text.matchAll(/^\| (`\/[^|]*) \| ([^|]*) \|$/gm)) {
     for (const [, path = ''] of first.matchAll(/`([^`]+)`/g)) {
-      const { status } = await fetch(`http://127.0.0.1:${fixture.port}${path.replace('…', 'x')}`);
+      const method = here.startsWith('A POST') ? 'POST' : 'GET';
+      const { status } = await fetch(`http://127.0.0.1:${fixture.port}${path.replace('…', 'x')}`, { method });
       expect(status, path).toBe(here.startsWith('404') ? 404 : 200);
       statuses.set(path, status);
     }
