@@ -1,8 +1,13 @@
 /**
- * Deletes ranges without the keys of locks and elections in them (docs/decisions/0074). It reads those keys, and
- * deletes the gaps between them in one txn, on a condition that fails if a lock has entered a gap meanwhile.
+ * Deletes ranges without the keys of locks and elections in them (docs/decisions/0074). Deleting the prefix `invoice/`
+ * must not end the lock `invoice/42`, whose key is `invoice/42/LEASE`. The protocol has no such deletion, so the client
+ * rewrites it, in one of two ways:
  *
- * Keys with a lease may keep arriving faster than that. It then deletes by name the keys that it has just read.
+ * 1. It reads the locks' keys, and deletes the *gaps* between them in one txn. That txn has a condition which fails if
+ *    a lock may have entered a gap since the read, and is tried up to three times (`commitGaps`).
+ * 2. If that fails, as when keys with a lease keep arriving, it lists the other keys and deletes them by name.
+ *
+ * The response is then converted back, so that it looks like that of the original request.
  * Invariants: F13 (a name means only itself).
  */
 import { CompareResult } from '../../proto/generated/enums.ts';
@@ -28,10 +33,14 @@ export interface Writer extends Reader {
 
 type Txn = Sparse<TxnRequest>;
 type Deletion = Sparse<DeleteRangeRequest> & WireRange;
-/** The ranges or keys that each deletion deletes instead. */
+/** Maps each of the caller's deletions to the gaps or single keys that are deleted in its place. */
 type Parts = ReadonlyMap<Sparse<DeleteRangeRequest>, readonly WireRange[]>;
 
-/** `noNewKeys` allows data with a lease, and `noLeases` allows writers that keep adding data. */
+/**
+ * The condition of each try. Either one proves that no lock is in a gap, and each also fails in a harmless case:
+ * - `noNewKeys`: no key in the range was created since the read. This fails if a writer keeps adding data.
+ * - `noLeases`: no key in a gap has a lease, as a lock's key would. This fails if some data has a lease.
+ */
 const conditions = ['noNewKeys', 'noLeases', 'noNewKeys'] as const;
 /** By default, a txn and those nested in it may have 128 operations along each path. */
 const opsPerLevelMax = 32;
@@ -40,6 +49,7 @@ const requestBytesMax = 768 * 1024;
 const bytesPerOp = 16;
 const noEnd = new Uint8Array();
 
+/** Deletes one range. A deletion by name may need several txns, and is then not atomic. */
 export async function deleteAroundLocks(server: Writer, deletion: Deletion): Promise<DeleteRangeResponse> {
   const txn = { success: [{ requestDeleteRange: deletion }] };
   const whole = await commitGaps(server, txn, [deletion]);
@@ -49,6 +59,7 @@ export async function deleteAroundLocks(server: Writer, deletion: Deletion): Pro
   for (const keys of toBatches(await listData(server, deletion))) {
     const response = await server.commit({ success: [nest(deletion, keys)] }).catch((error: unknown) => {
       if (header === null || !(error instanceof LeaseError)) throw error;
+      // An earlier batch has been deleted, so the caller must not take the error to mean that nothing has changed.
       throw new LeaseError(error.code, error.message, { mayHaveApplied: true, cause: error });
     });
     responses.push(...response.responses);
@@ -57,6 +68,7 @@ export async function deleteAroundLocks(server: Writer, deletion: Deletion): Pro
   return joinDeletions({ header, responses });
 }
 
+/** Commits a caller's txn, in which any deletions of ranges spare the locks. It always remains one txn. */
 export async function commitAroundLocks(server: Writer, txn: Txn): Promise<TxnResponse> {
   const deletions = findDeletions(txn);
   if (deletions.length === 0) return server.commit(txn);
@@ -69,11 +81,12 @@ export async function commitAroundLocks(server: Writer, txn: Txn): Promise<TxnRe
   return restoreDeletions(txn, response, response.header);
 }
 
-/** Returns undefined if nothing was applied. */
+/** Commits `txn` with gaps in place of its `deletions`. Returns undefined, with nothing applied, if every try fails. */
 async function commitGaps(server: Writer, txn: Txn, deletions: readonly Deletion[]): Promise<TxnResponse | undefined> {
   for (const condition of conditions) {
     const found = await Promise.all(
       deletions.map(async (deletion) => {
+        // A key that may or may not be a lock's is spared too (`possible`).
         const locks = await restartIfCompacted(() => findLockKeys(server, deletion, 'possible'));
         return { deletion, revision: locks.revision, gaps: toGaps(deletion, locks) };
       }),
@@ -105,6 +118,7 @@ function toGaps({ key, rangeEnd }: WireRange, { keys }: LockKeys): readonly Wire
   return gaps.filter((gap) => keys.length === 0 || Buffer.compare(gap.key, gap.rangeEnd) !== 0);
 }
 
+/** Lists the keys in the range that are not a lock's, each as a range of one key. */
 function listData(server: Reader, { key, rangeEnd }: WireRange): Promise<readonly WireRange[]> {
   return restartIfCompacted(async () => {
     const keys: WireRange[] = [];
@@ -147,6 +161,7 @@ function replaceDeletions(txn: Txn, parts: Parts): Txn {
   return { ...txn, success: (txn.success ?? []).map(replace), failure: (txn.failure ?? []).map(replace) };
 }
 
+/** Returns one operation that deletes all the ranges. A txn limits its operations, so many become a tree of txns. */
 function nest({ prevKv = false }: Sparse<DeleteRangeRequest>, ranges: readonly WireRange[]): Sparse<RequestOp> {
   let success: readonly Sparse<RequestOp>[] = ranges.map((range) => ({ requestDeleteRange: { ...range, prevKv } }));
   while (success.length > opsPerLevelMax) {
@@ -169,6 +184,7 @@ function restoreDeletions(txn: Txn, response: TxnResponse, header: TxnResponse['
   return { ...response, header, responses };
 }
 
+/** Adds up the results of all deletions in a tree of txns. */
 function joinDeletions({ header, responses }: Pick<TxnResponse, 'header' | 'responses'>): DeleteRangeResponse {
   const parts = responses.flatMap(({ responseTxn, responseDeleteRange }) =>
     responseTxn ? joinDeletions(responseTxn) : (responseDeleteRange ?? []),

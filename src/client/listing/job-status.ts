@@ -1,4 +1,9 @@
-/** Tells an operator how a job is doing: in `leasectl jobs`, in the console and in the members' metrics. */
+/**
+ * Tells an operator how a job is doing: in `leasectl jobs`, in the console and in the members' metrics. `toJobInfo`
+ * summarizes the job's record and schedule (jobs.ts explains them), `jobStatus` judges the summary, and the rest
+ * formats it. Runs need not be in the order of their times: a *backfill* runs an earlier time, which it gives as a
+ * name.
+ */
 
 import { escapeControls } from './escape.ts';
 import { formatIdentity } from './identity.ts';
@@ -20,11 +25,11 @@ export interface JobInfo {
   readonly runs: readonly JobRun[];
   readonly schedule: ScheduleRecord | undefined;
   readonly pauses: readonly Pause[];
-  /** It has run by an expression, and an operator has removed its schedule. */
+  /** The job has run by a cron expression, and an operator has removed its schedule. */
   readonly isRemoved: boolean;
-  /** The latest time that was started, in any way. */
+  /** The latest time that was started, whether by a schedule or by its name. */
   readonly latestMs: number | undefined;
-  /** The occurrence of the last run that has ended, if that failed. A backfill leaves a failed later time in place. */
+  /** The occurrence to report as failed, if any (`findFailure`). */
   readonly failed: string | undefined;
 }
 
@@ -35,25 +40,32 @@ export function toJobInfo(
 ): JobInfo {
   const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
   const { period, lastRun } = record ?? {};
-  // Only a period of `every` has the time of its call.
+  // The record's `period` serves both `every` and `cron`, and only `every` sets `calledMs`.
   const ranByCron = period?.calledMs === undefined && period?.startMs === Date.parse(lastRun?.occurrence ?? '');
   const isRemoved = ranByCron && scheduled === undefined;
   return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, ...findFailure(record, runs) };
 }
 
+/**
+ * Normally the last run that has ended decides. But if Tuesday's run has failed, and a backfill for Monday then
+ * succeeds, Tuesday is still undone. So a failure of the latest time is reported despite later runs of earlier times.
+ */
 function findFailure(record: JobRecord | undefined, runs: readonly JobRun[]): Pick<JobInfo, 'latestMs' | 'failed'> {
   const { period, named = [], lastRun } = record ?? {};
+  // Latest first. A time may be listed twice, by its name and as the period, and a success then comes first.
   const times = [
     ...named.map(({ occurrence, succeeded }) => ({ startMs: parseTimeMs(occurrence) ?? 0, succeeded })),
     ...(period === undefined ? [] : [period]),
   ].sort((a, b) => b.startMs - a.startMs || Number(b.succeeded) - Number(a.succeeded));
   const latestMs = times[0]?.startMs;
+  // A first attempt in progress is recorded as not succeeded, but has not failed either.
   const runningMs =
     lastRun?.result === 'running' && lastRun.attempt === 1 ? parseTimeMs(lastRun.occurrence) : undefined;
   const latest = times.find(({ startMs }) => startMs !== runningMs);
   const last = runs.find(({ result }) => result !== 'running');
   if (last === undefined) return { latestMs, failed: undefined };
-  if (latest?.succeeded === false && (parseTimeMs(last.occurrence) ?? latest.startMs) < latest.startMs) {
+  const lastMs = parseTimeMs(last.occurrence);
+  if (latest?.succeeded === false && lastMs !== undefined && lastMs < latest.startMs) {
     return { latestMs, failed: new Date(latest.startMs).toISOString() };
   }
   return { latestMs, failed: last.result === 'succeeded' ? undefined : last.occurrence };
@@ -94,7 +106,7 @@ export function jobStatus(
   return schedule !== undefined || nowMs < last.startedAt + (last.duration ?? 0) + failureMsMax ? 'failed' : 'ok';
 }
 
-/** An operator may have started an earlier time since. */
+/** Whether the run is listed as later than the missed times: it is for a later time, or a backfill made after them. */
 function isAfterMissed(run: JobRun | undefined, { toMs }: MissedTimes): boolean {
   return run !== undefined && (Date.parse(run.occurrence) >= toMs || run.startedAt > toMs);
 }

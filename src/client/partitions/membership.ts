@@ -34,7 +34,9 @@ export interface Instance {
   readonly core: Core;
   readonly watchPool: WatchStreamPool;
   readonly request: PartitionsRequest;
+  /** Knows this instance's state: whether it is *new* (has run for less than its TTL), and what fails in it. */
   readonly health: Health;
+  /** Decides which new instances may be given partitions. They could be the restarts of a crashing process. */
   readonly newcomers: Newcomers;
   readonly planner: Planner;
   /** The last plan that it has seen; empty before the first. */
@@ -49,6 +51,7 @@ export class Membership {
   readonly #session: Session;
   readonly #signal: AbortSignal;
   readonly #onShare: ShareListener;
+  /** The decoded keys of the instances. */
   readonly #members = new WeakMap<KeyValue, Member>();
   /** The mod revision of the oldest instance's key when the plan was last taken from it. */
   #adoptedRevision = 0n;
@@ -85,6 +88,7 @@ export class Membership {
     }
   }
 
+  /** Calls `#update` at each change of the view, and when a timer is due. Returns if a check finds the view stale. */
   async #followUntilStale(view: View): Promise<void> {
     const { core, health } = this.#instance;
     const { clock } = core;
@@ -97,7 +101,8 @@ export class Membership {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
       changed = new AbortController();
-      const wakeMs = Math.min(checkMs, await this.#update(view), this.#state.isNew ? health.newUntilMs : checkMs);
+      const planDueMs = await this.#update(view);
+      const wakeMs = Math.min(checkMs, planDueMs, this.#state.isNew ? health.newUntilMs : checkMs);
       const delayMs = Math.ceil(wakeMs - clock.monotonicMs());
       await withAnySignal([this.#signal, changed.signal], (either) => sleep(clock, delayMs, either));
       const nowMs = clock.monotonicMs();
@@ -109,8 +114,8 @@ export class Membership {
   }
 
   /**
-   * Adopts the stored plan, and brings the instance's own key up to date. Returns the monotonic time at which the
-   * planner's delay ends and this must be called again, or infinity if there is no delay.
+   * Adopts the stored plan, and brings the instance's own key up to date. After a join or a departure, the planner
+   * may wait before it rebalances. Returns the monotonic time at which that wait ends, or infinity if there is none.
    */
   async #update(view: View): Promise<number> {
     const instance = this.#instance;
@@ -127,6 +132,7 @@ export class Membership {
       instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
       this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
     }
+    // Only the oldest instance writes a plan, but all keep their planner informed, so that any can take over.
     instance.health.observe(members.toSpliced(ownIndex, 1));
     const nowMs = instance.core.clock.monotonicMs();
     const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);

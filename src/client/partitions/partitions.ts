@@ -1,5 +1,12 @@
 /**
- * Implements `client.partitions`: joins the group, joins it again after each loss, and leaves it on `close`.
+ * Implements `client.partitions`, which divides numbered partitions among the running *instances* of a program: the
+ * *group* (docs/decisions/0076). This file has the life of one instance:
+ *
+ * 1. It joins, by putting a key under a new session, which is a lease that the client keeps alive.
+ * 2. It takes part: membership.ts follows the group's keys to learn this instance's *share* of the partitions, and
+ *    workers.ts runs the callback for each of them under a lock.
+ * 3. It leaves, on `close` or when it cannot continue, as after the loss of its lease. Unless closed, it joins again.
+ *
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
 import { onAbort, withAnySignal } from '../abort.ts';
@@ -34,7 +41,7 @@ export class Partitions implements AsyncDisposable {
   readonly #instance: Instance;
   readonly #workers: Workers;
   readonly #closed = new AbortController();
-  /** `#run`, and the departures that wait for callbacks. None rejects. */
+  /** What `close` waits for: `#run`, and each `#leave` whose callbacks have not ended. None rejects. */
   readonly #tasks = new Set<Promise<void>>();
 
   private constructor(context: PartitionsContext, request: PartitionsRequest, callback: PartitionCallback) {
@@ -82,6 +89,7 @@ export class Partitions implements AsyncDisposable {
     this.#tasks.add(tracked);
   }
 
+  /** Takes part under the first session, and under a new one after each loss, until the instance is closed. */
   async #run(first: Session): Promise<void> {
     const { clock, closed: clientClosed } = this.#context.core;
     const { signal } = this.#closed;
@@ -97,9 +105,10 @@ export class Partitions implements AsyncDisposable {
         lastLease = session.id;
         await this.#takePart(session);
       } catch (error) {
-        // An error that prevents joining is reported once for as long as it lasts.
+        // An error that prevents joining recurs at every attempt, and is reported only the first time.
         const { message } = wrapError(error);
-        if (!signal.aborted && (session !== undefined || message !== lastMessage)) this.#report(error, undefined);
+        const isRepeated = session === undefined && message === lastMessage;
+        if (!signal.aborted && !isRepeated) this.#report(error, undefined);
         lastMessage = message;
       }
       session = undefined;
@@ -111,7 +120,10 @@ export class Partitions implements AsyncDisposable {
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 
-  /** Puts the instance's key under a new session. Rejects with `invalid_argument` if another count is in use. */
+  /**
+   * Puts the instance's key under a new session, and deletes the key that it had under `lastLease`. Rejects with
+   * `invalid_argument` if the group has another number of partitions.
+   */
   #join(lastLease: bigint | undefined, options: Omit<WaitOptions, 'subject'>): Promise<Session> {
     const { core } = this.#context;
     const request = this.#request;
@@ -126,6 +138,7 @@ export class Partitions implements AsyncDisposable {
       } catch (error) {
         void session.close();
         if (hasCode(error, 'permission_denied')) throw deniedError(request, core.namespace, error);
+        // The next attempt has a new lease, so it may succeed although this one has already ended.
         throw hasCode(error, 'lease_not_found') ? withFlags(error, { retryable: true }) : error;
       }
     };
@@ -137,7 +150,7 @@ export class Partitions implements AsyncDisposable {
   #takePart(session: Session): Promise<never> {
     return withAnySignal([this.#closed.signal, session.signal], async (signal) => {
       const onShare: ShareListener = (share, failures) => this.#workers.assign(share, failures, session);
-      // The callbacks learn of it at once, and not only after a pending call has been cancelled.
+      // `follow` rejects only once its pending request has been cancelled. The callbacks must stop without that delay.
       const unsubscribe = onAbort(signal, () => void this.#workers.stopAll(signal.reason));
       try {
         return await new Membership(this.#instance, session, signal, onShare).follow();
@@ -151,7 +164,10 @@ export class Partitions implements AsyncDisposable {
     });
   }
 
-  /** Deletes the key at once, so that the next owners queue for the locks, and ends the lease after the callbacks. */
+  /**
+   * Deletes the instance's key at once, so that the partitions get new owners, who queue for their locks. Those locks
+   * are under the session, so it is closed only after the callbacks have ended.
+   */
   async #leave(session: Session, reason: unknown): Promise<void> {
     const { calls, namespace } = this.#context.core;
     const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), undefined);

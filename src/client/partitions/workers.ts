@@ -1,6 +1,8 @@
 /**
- * Runs the callback for each partition of an instance's share, under the partition's lock. The lock alone excludes
- * other owners, so it is held until the callback has ended.
+ * Runs the callback of `client.partitions` for each partition that the group's plan gives to this instance: its
+ * *share*. A *worker* serves one partition. It takes the partition's lock, calls the callback, and after a failure
+ * begins again with a backoff. The plan may be stale, and only the lock excludes other owners. So when a partition
+ * moves, its worker aborts the callback's signal, but holds the lock until the callback has ended.
  * Invariants: F15 (no partition has two owners), V19 (all partitions are owned, in equal shares).
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -25,8 +27,9 @@ export interface WorkersContext {
   readonly locks: Locks;
   readonly request: PartitionsRequest;
   readonly callback: PartitionCallback;
+  /** Collects the failures that this instance reports to the group. */
   readonly health: Health;
-  /** Never throws. */
+  /** Passes an error to the application. Never throws. */
   readonly report: (error: unknown, partition: number) => void;
 }
 
@@ -50,8 +53,8 @@ export class Workers {
   }
 
   /**
-   * Starts the workers of new partitions, and stops those of all that are not listed. `failures` are those that the
-   * group has reported.
+   * Starts the workers of new partitions, and stops those of all that are not listed. `failures` has the consecutive
+   * failures of each partition that any instance reports as failing.
    */
   assign(partitions: readonly number[], failures: ReadonlyMap<number, number>, session: Session): void {
     const wanted = new Set(partitions);
@@ -90,9 +93,12 @@ export class Workers {
   }
 
   /**
-   * Each run has a lock of its own, so that a failed run's signal aborts and its token becomes stale. The backoff
-   * continues from the failures in other instances, or a partition that fails everywhere would circle at full speed.
-   * An instance without failures of its own is likely to succeed, so it skips the first pause.
+   * One worker, until `signal` aborts. It takes the lock anew for each call of the callback, so that the signal of a
+   * failed call aborts, and its fencing token becomes stale.
+   *
+   * A failing partition is moved to another instance. If it fails everywhere, it would move around at full speed, so
+   * the backoff continues from the `failures` in earlier owners. But an instance in which no partition has been failing
+   * is likely to succeed, so it skips the first pause.
    */
   #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<unknown> {
     const { core, locks, request, health } = this.#context;
@@ -111,15 +117,16 @@ export class Workers {
     return repeatInBackground(core.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, async () => {
       skipsPause = false;
       await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
-        // The callback's signal has told of a loss.
+        // A lost lock is not reported, because the callback has already learned of it through its signal.
         if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error);
         else lastError = error;
       });
+      // The callback must run until it is stopped, so every other end is a failure.
       return 'failed';
     });
   }
 
-  /** Never rejects. */
+  /** Calls the callback while the lock is held. Reports it if it throws, returns early or is slow to stop. */
   async #call(partition: number, held: Held, stop: AbortSignal, report: (error: unknown) => void): Promise<void> {
     const { core, request, callback } = this.#context;
     const { signal } = held;

@@ -1,7 +1,11 @@
 /**
- * Keeps a key registered: puts it under a lease, detects its loss, and puts it again until stopped. The first put
- * overwrites any holder; later puts wait until the key is free. If several clients register the same key, the last to
- * start therefore keeps it, and they do not keep overwriting each other. Nothing is put under a lost lease.
+ * Keeps the key of a `Registration` in the cluster until it is stopped. After the first put, `#run` repeats two steps:
+ *
+ * 1. `#waitForLoss` watches the key and writes new values, until the lease is lost or the key is deleted or replaced.
+ * 2. `#reregister` puts the key again, with a backoff, and under a new lease if the old one is lost.
+ *
+ * Two clients may register the same key, and would overwrite each other forever. So only the first put overwrites
+ * another holder, and later puts wait until the key is free. The client that started last therefore keeps the key.
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -21,14 +25,16 @@ import type { LeaseSource } from './lease-source.ts';
 
 export interface RegistrationContext extends LeaseContext {
   readonly watchPool: WatchStreamPool;
-  /** Bounds the registrations that are on their way to their first put. The others wait before any work is done. */
+  /** Limits the registrations of a client that are making their first put. The others wait before they get a lease. */
   readonly starting: Limiter;
 }
 
 export interface RegistrarOptions {
   /** The key may contain the lease's id, as in go-zero's layout, and then changes with each new lease. */
   readonly keyOf: (lease: bigint) => KeyLike;
+  /** Supplies a session's lease, or one lease of its own after another. It is `exhausted` if the session has ended. */
   readonly leaseSource: LeaseSource;
+  /** The latest value that the application has asked for. */
   readonly desired: DesiredValue;
   /** These two callbacks must not throw. */
   readonly onRegistered: (revision: bigint) => void;
@@ -125,6 +131,7 @@ export class Registrar {
   /** Resolves when the key is lost or the registration is closed. Writes new values meanwhile. */
   async #waitForLoss(current: RegisteredKey): Promise<Loss> {
     const { lease } = current;
+    // The first of the four causes below aborts this signal, with its `Loss` as the reason, and so ends the others.
     const stop = new AbortController();
     const unsubscribes = [
       onAbort(lease.signal, () => stop.abort({ reason: lease.lost ?? 'closed' } satisfies Loss)),
@@ -144,6 +151,7 @@ export class Registrar {
       for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete') return { reason: 'deleted' };
         if (event.type === 'progress') continue;
+        // A `resync` replaces events that were compacted, and lists the key if it still exists.
         const kv = event.type === 'put' ? event.kv : event.items[0];
         if (kv === undefined) return { reason: 'deleted' };
         if (kv.lease !== lease.id) return { reason: 'replaced', conflict: { key, revision: event.revision } };
@@ -216,6 +224,7 @@ export class Registrar {
     try {
       const result = await leaseSource.put({ key, value: write.value, lease, canWrite }, settings);
       if (!result.owned) {
+        // Another client has the key, so the lease need not be renewed while this one waits.
         leaseSource.detach();
         return { key, revision: result.revision };
       }
@@ -227,7 +236,9 @@ export class Registrar {
     } catch (cause) {
       const error = wrapError(cause);
       if (isPermanent(error)) write.onRejected(error);
-      if (error.code !== 'lease_not_found' || !leaseSource.onLeaseNotFound()) throw cause;
+      // The end of the lease may be why the key was lost, before a renewal has shown it. A new lease is tried at once.
+      const hasOtherLease = error.code === 'lease_not_found' && leaseSource.onLeaseNotFound();
+      if (!hasOtherLease) throw cause;
       return await this.#put(canWrite, settings);
     }
   }

@@ -74,6 +74,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     const { core, starting } = context;
     const desired = new DesiredValue(spec.encode(spec.value), core.clock);
     const deadline = Deadline.of(core, settings);
+    // A program may register thousands of keys at once, so `starting` limits the first puts that are in progress.
     if (!starting.tryAcquire(1)) await core.calls.waitForPermit(starting, 1, deadline);
     let hasResponse = true;
     try {

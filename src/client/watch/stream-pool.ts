@@ -1,5 +1,6 @@
 /**
- * Multiplexes a client's watches over a few streams. A broken stream is reopened with backoff, on another member if
+ * Multiplexes a client's watches over a few streams. The pool puts each watch, a `Subscriber`, into a `WatchGroup`, and
+ * a group has one `WatchStream` (stream.ts) at a time. A broken stream is reopened with backoff, on another member if
  * necessary, and its watches resume where they were. Permanent errors are passed to the watches. No stream is open
  * while there are no watches.
  */
@@ -18,7 +19,10 @@ import { type Subscriber, WatchStream } from './stream.ts';
 
 /** The maximum number of watches per stream. Members reject more than 10,000. */
 const watchesPerStreamMax = 5_000;
-/** A stream with this many pending requests is busy. grpc-js sends one message per stream per event loop iteration. */
+/**
+ * grpc-js sends only one message per stream in each event loop iteration, so a burst of watches is created faster on
+ * several streams. A stream counts as busy when this many of its requests are pending.
+ */
 const busyBacklog = 2;
 /** Maximum time to reach a member, per attempt. Attempts continue while the client is open. */
 const openTimeoutMs = 5_000;
@@ -103,8 +107,11 @@ class WatchGroup {
   readonly #core: Core;
   readonly #subscribers = new Set<Subscriber>();
   #stream: WatchStream | undefined;
+  /** The connection of `#stream`, once that is open. */
   #channel: Channel | undefined;
+  /** Consecutive streams that have failed without any response. */
   #failures = 0;
+  /** Set during the backoff before the next stream. */
   #timer: Timer | undefined;
 
   constructor(core: Core) {
@@ -133,6 +140,7 @@ class WatchGroup {
 
   reauthenticate(subscriber: Subscriber): void {
     const stale = new LeaseError('invalid_auth_token', 'a watch was rejected', { retryable: true });
+    // Reporting this error makes the client discard its token, so that the next stream gets a new one.
     if (this.#channel !== undefined) this.#core.streams.reportFailure(this.#channel, stale);
     this.#subscribers.add(subscriber);
     this.close();
@@ -150,11 +158,13 @@ class WatchGroup {
     this.#stream = undefined;
   }
 
+  /** Opens a new stream for all watches. Its callbacks may run after it has been replaced, so they check `#stream`. */
   #open(): void {
     const { streams, closed } = this.#core;
     let channel: Channel | undefined;
     let streamFailure: LeaseError | undefined;
-    // `leasehold.v1.Watch` also reports why keys were deleted.
+    // leasehold's own Watch service also reports why keys were deleted. It is tried unless the member is known to lack
+    // it. If it turns out to be unimplemented, `features` remembers that, and the stream is opened again with etcd's.
     let requestsCauses = false;
     const select = (features: Features): CallName => {
       requestsCauses = features.has(calls.watchCauses) !== false;
@@ -174,6 +184,7 @@ class WatchGroup {
     this.#stream = stream;
     this.#channel = undefined;
     for (const subscriber of this.#subscribers) stream.create(subscriber);
+    // The client has newer credentials than this stream, so the watches move to a new one.
     const outdated = (): void => {
       if (this.#stream !== stream) return;
       this.close();
@@ -188,6 +199,7 @@ class WatchGroup {
       (opened) => {
         channel = opened.channel;
         if (this.#stream === stream) this.#channel = channel;
+        // The stream may have failed before its channel was known here, and `onEnd` could then not report it.
         if (streamFailure !== undefined) streams.reportFailure(channel, streamFailure);
         stream.attach(opened.call, requestsCauses ? 'leasehold' : 'etcd');
       },

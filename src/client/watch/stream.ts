@@ -1,6 +1,7 @@
 /**
- * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order,
- * with ids valid only on this stream. `Position` tracks revisions, and `WatchStreamPool` reconnects.
+ * One Watch RPC that many watches share. A watch's create request waits in `#outbox`, and after it is sent, in
+ * `#creating`. The server acknowledges creations in order, each with an id that is valid only on this stream. From then
+ * on, the id routes each response to its watch. If the stream breaks, stream-pool.ts opens a new one.
  */
 
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../proto/generated/messages.ts';
@@ -53,6 +54,7 @@ export class WatchStream implements StreamSink {
     this.#onFirstResponse = onFirstResponse;
   }
 
+  /** Supplies the RPC once it is open. Requests that were made earlier are sent now. */
   attach(call: StreamCall, server: WatchServer): void {
     [this.#call, this.#server] = [call, server];
     if (this.#closed) call.cancel();
@@ -138,8 +140,10 @@ export class WatchStream implements StreamSink {
     const subscriber = this.#creating.shift();
     if (response.canceled) {
       if (subscriber !== undefined) notifyCancelled(subscriber, response);
-    } else if (subscriber === undefined) this.#send({ cancelRequest: { watchId } });
-    else {
+    } else if (subscriber === undefined) {
+      // The watch left before it had an id, so it can only be cancelled now.
+      this.#send({ cancelRequest: { watchId } });
+    } else {
       this.#byId.set(watchId, subscriber);
       this.#idBySubscriber.set(subscriber, watchId);
       subscriber.created(getHeader(response).revision);
@@ -180,6 +184,7 @@ export class WatchStream implements StreamSink {
 function notifyCancelled(subscriber: Subscriber, response: WatchResponse): void {
   const reason = response.cancelReason === '' ? 'the server cancelled the watch' : response.cancelReason;
   const error = toLeaseError(new CallFailure(grpcCodes.unknown, reason, true), 'read');
+  // The server gives its reason only as text. A creation that is refused for an unknown reason counts as invalid.
   const isRejected = response.created && error.code === 'unknown';
   if (response.compactRevision > 0n || error.code === 'compacted') subscriber.compacted(response);
   else subscriber.cancelled(isRejected ? invalidArgument(reason) : error, response.created, response);

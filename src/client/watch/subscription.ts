@@ -1,7 +1,11 @@
 /**
  * A subscription passes every event in its range from a start revision to a listener, exactly once and in order, across
- * broken streams. After a compaction it lists the current keys and passes them as a `resync`. `Watch` adds a buffer and
- * an iterator. Locks and schedules use it directly, because a client may have thousands that are idle.
+ * broken streams. `Watch` adds a buffer and an iterator. Locks and schedules use a subscription directly, because a
+ * client may have thousands that are idle.
+ *
+ * Its `Position` has the next revision to deliver, so it can leave its stream (stream-pool.ts) and join again at any
+ * time. It leaves while the listener is full, during the backoff after an error, and if its next revision has been
+ * compacted. In that last case it lists the current keys, passes them as a `resync` event, and continues from there.
  */
 
 import { FilterType } from '../../proto/generated/enums.ts';
@@ -59,7 +63,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
   readonly #decoding: DecodeOptions<T>;
   readonly #position: Position;
   #hasEnded = false;
-  /** Ends a resync or a pause before a retry. Most subscriptions never need it, and a signal is large. */
+  /** Aborts a resync or a backoff. It is created on first use, because most never need it, and a signal is large. */
   #stop: AbortController | undefined;
   readonly #unsubscribe: (() => void) | undefined;
   /** True while it is off the stream, waiting for the listener to catch up. */
@@ -99,6 +103,8 @@ export class Subscription<T = Uint8Array> implements Subscriber {
     this.#end('closed', undefined);
   }
 
+  // The methods of `Subscriber`, which the stream calls
+
   /** Returns the request that creates the watch on a stream, at its current position. */
   request(server: WatchServer): Sparse<WatchCreateRequest> {
     this.#position.discardFragments();
@@ -122,6 +128,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
     this.#listener.onCreated?.(this.#position.next);
   }
 
+  /** Receives events, or a progress notification, which is a response without any. */
   answered(response: WatchResponse): void {
     for (const wire of this.#position.take(response)) {
       const event = toWatchEvent(wire, this.#decoding);
@@ -140,6 +147,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
     void this.#resync();
   }
 
+  /** The member has rejected the watch (`onCreate`) or ended it later, or the stream has failed for good. */
   cancelled(cause: LeaseError, onCreate: boolean): void {
     const error = this.#pool.core.calls.classify(cause);
     // Older versions of etcd return "permission denied" for an expired auth token.

@@ -44,6 +44,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   ) {
     const { namespace } = pool.core;
     const isDataOnly = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
+    // Locks keep their keys among the data. A view hides those, unless it has `withLocks` or is of a single key.
     this.#isLeftOut = ({ key, lease, bytes }) =>
       isDataOnly && isLockKey({ key: concatBytes(namespace, key), lease, value: bytes });
     for (const kv of initial.items) if (!this.#isLeftOut(kv)) this.#map.set(keyId(kv.key), kv);
@@ -148,6 +149,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     else if (event.type === 'resync') this.#replace(event.items);
   }
 
+  /** Turns the full list of a `resync`, which follows a compaction, into the changes that the view has missed. */
   #replace(items: readonly KeyValue<T>[]): void {
     const deleted = new Set(this.#map.keys());
     for (const kv of items) {
