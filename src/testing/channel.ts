@@ -28,6 +28,10 @@ const pingTimeoutMsDefault = 4_000;
 /** Maximum time for one attempt to connect. */
 const dialMsMax = 20_000;
 
+/**
+ * `idle` becomes `connecting` on first use, and then `up`, or `backoff` if the member refuses. A lost connection and
+ * the end of a backoff both lead back to `idle`. Calls wait while it is `connecting`, and fail during a `backoff`.
+ */
 type State = 'idle' | 'connecting' | 'up' | 'backoff' | 'closed';
 
 export class MemoryChannel implements Channel {
@@ -165,6 +169,7 @@ export class MemoryChannel implements Channel {
     dial(this.#network, this.#host, this.#member, pings, {
       onConnected: (end) => {
         if (isCurrent()) this.#onConnected(end);
+        // The attempt was given up. `end` is up only after this function returns, and can then be closed.
         else queueMicrotask(() => end.close());
         return () => this.#onDropped(end);
       },
@@ -179,7 +184,7 @@ export class MemoryChannel implements Channel {
     this.#state = 'up';
     this.#connection = end;
     this.#failures = 0;
-    // The connection is set up only after this function returns.
+    // `end` can send only after `dial`'s callback has returned.
     queueMicrotask(() => {
       if (!end.up) return;
       for (const call of [...this.#calls]) call.onConnected(end, this.#member);

@@ -157,7 +157,8 @@ export class ClientProcess {
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
     const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, pingTimeoutMs, onRequest });
     this.#channels.add({ index, channel });
-    // An open stream would make the outcome of a write unknown if a test kills the member just before it.
+    // A real client keeps a stream open for further batches of calls. If a test killed the member and then wrote, the
+    // write would go to that stream, and its outcome would be unknown. So streams are not reused here.
     return new BatchingChannel(channel, this.#host, {
       defer: (flush) => this.#host.after(0, flush),
       reuseMs: 0,

@@ -1,7 +1,9 @@
 /**
- * Advances virtual time, one step at a time. A step is a callback on the `Timeline`, such as a timer or the delivery of
- * a message. After each step, all promises that can settle do so before the next. Time passes only while a caller waits
- * for it.
+ * Advances the virtual time of a test cluster, one step at a time. A step is a callback on the `Timeline`, such as a
+ * timer or the delivery of a message. Time passes only while a caller waits for it, with `advance` or `until`.
+ *
+ * A step may settle promises, whose callbacks must run before time moves on. So the driver yields to the event loop
+ * after each step. That is slow, and is skipped after a *quiet* step: one that has declared that it settled none.
  */
 import { LeaseError } from '../client/errors.ts';
 import { afterRealTime, nextIteration } from './real-timers.ts';
@@ -31,8 +33,9 @@ export class Driver {
   /** Called after each step, before promises settle. */
   readonly #afterStep: () => void;
   #running = false;
-  /** A call was made since the last step. */
+  /** A client has made a request since the last step. */
   #hasNewRequest = false;
+  /** A test that awaits a call without advancing time would hang silently, so a real timer warns of that. */
   #cancelWarning: (() => void) | undefined;
   #stepsThisInstant = 0;
   #failure: { readonly error: unknown } | undefined;

@@ -1,6 +1,9 @@
 /**
  * A simulated process on its own machine, for a member or a client. It provides clocks and timers, and delivers
  * incoming messages, which are queued while the process is paused.
+ *
+ * All hosts share the virtual time of one `Timeline`, but each has its own clocks, which may drift. A host keeps its
+ * timers in its own list, and puts only the earliest on the timeline, so that a pause can hold them all back.
  */
 import type { Prng } from '../base/prng.ts';
 import type { Clock, Timer } from '../client/clock.ts';
@@ -149,6 +152,7 @@ export class Host implements Clock {
     this.#paused = false;
     const inbox = this.#inbox.splice(0);
     const nowMs = this.monotonicMs();
+    // With `messages` first, the due timers stay in the list, and `#scheduleNextStep` runs them after the messages.
     const due = first === 'timers' ? this.#timers.filter(({ dueMs }) => dueMs <= nowMs) : [];
     this.#timers = this.#timers.slice(due.length);
     for (const timer of due) this.timeline.after(0, () => this.receive(() => this.#run(timer)));
@@ -190,6 +194,7 @@ export class Host implements Clock {
     const [first] = this.#timers;
     if (first === undefined || this.#paused) return;
     const delayMs = (first.dueMs - this.monotonicMs()) / this.#rate;
+    // A timer with an infinite delay (see `after`) never runs.
     if (delayMs < Number.MAX_SAFE_INTEGER / 2) this.#nextStep = this.timeline.after(delayMs, () => this.#fireNext());
   }
 

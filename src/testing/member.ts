@@ -1,4 +1,10 @@
-/** One member of a test cluster: the node, services and disks of a real member, in a restartable simulated process. */
+/**
+ * One member of a test cluster. It runs a real member's `Node` and API services, in a simulated process (`Host`) with
+ * disks in memory. `start` builds the node and the services from the disks, and `kill` discards all but the disks.
+ *
+ * Each callback on the timeline is a step of the `Driver` (driver.ts), which then lets promises settle. A step that has
+ * settled none calls `markQuiet`, so that the driver can skip that slow part.
+ */
 
 import { Prng } from '../base/prng.ts';
 import type { Input } from '../core/node/input.ts';
@@ -55,7 +61,10 @@ export function planMembers(count: number): readonly MemberPlan[] {
 export interface MemberEnvironment {
   readonly seed: bigint;
   readonly nodeOptions?: Pick<NodeOptions, 'hasClusterFile' | 'logTrailingEntriesMax' | 'revisions'>;
-  /** The tasks and virtual time of a scheduler iteration, to make requests wait even under a light load. */
+  /**
+   * How many tasks the member's scheduler runs per iteration, and how long an iteration takes. A simulation sets few
+   * and slow ones, so that requests have to wait even under a light load.
+   */
   readonly iteration?: { readonly tasks: number; readonly ms: number };
   readonly peers: {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
@@ -84,13 +93,10 @@ export class TestMember implements Acceptor {
   node: Node | undefined;
   /** No WAL write completes before this virtual time. */
   diskHangsUntilMs = 0;
-  /** @internal Undefined while it is down. */
+  /** @internal The interface through which the services reach the node. Undefined while the member is down. */
   local: LocalMember | undefined;
   #server: ServerContext | undefined;
-  /**
-   * True if the current turn applied an entry or sent a response. Either may settle promises, which `Driver` must then
-   * let run before time advances. `markQuiet` tells `Driver` that a turn did neither.
-   */
+  /** Whether the current turn has applied an entry or sent a response. Either may settle promises. */
   #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();
 
@@ -169,7 +175,7 @@ export class TestMember implements Acceptor {
       node.enqueue({ type: 'tick' });
       const { phase } = member.catchUp;
       member.catchUp.update();
-      // A new phase releases the requests that were held.
+      // A member holds requests back while it catches up after a start. A new phase may release them.
       if (member.catchUp.phase === phase) host.timeline.markQuiet();
     });
     member.catchUp.begin();
@@ -279,6 +285,7 @@ function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Po
       if (member.up && member.boot === boot) callback();
     });
   };
+  // The node asks for its next turn with `wake`, or with `wakeIn` for a later one, of which one is pending at most.
   let timerSet = false;
   return {
     wake: () => later(0, turnMsMax, () => member.turn(boot)),

@@ -1,7 +1,9 @@
 /**
- * Simulated peer connections, one per pair of members. A connection breaks when a member is killed or unresponsive for
- * too long, and is restored when both are reachable. Snapshots are sent separately. Timeouts are those of the real peer
- * transport. Inputs addressed to an earlier boot are dropped.
+ * Simulated connections between the members of a test cluster, one per pair. A pair is *silent* while its link is cut
+ * or one of its members is paused. Its connection breaks when a member is killed or the pair stays silent for too long,
+ * and is restored when both are reachable. Timeouts are those of the real peer transport.
+ *
+ * Whatever is sent to a member carries the member's boot number at that moment, and is dropped if it has restarted.
  */
 import { Prng } from '../base/prng.ts';
 import type { PeerMessage } from '../core/node/peer-message.ts';
@@ -130,12 +132,14 @@ export class Peers {
     });
   }
 
+  /** Breaks the connection now. The members notice after `detectionMs`. */
   #disconnect(pair: Pair, detectionMs: number): void {
     if (!pair.up) return;
     pair.up = false;
     const { a, b, connectionNumber } = pair;
     const boots = [a.boot, b.boot] as const;
     this.#timeline.after(detectionMs, () => {
+      // If the pair has reconnected meanwhile, its members are not told of the loss.
       if (pair.connectionNumber !== connectionNumber) return;
       a.enqueue(boots[0], { type: 'linkLost', member: b.id });
       b.enqueue(boots[1], { type: 'linkLost', member: a.id });

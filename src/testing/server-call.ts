@@ -1,6 +1,8 @@
 /**
  * The server side of an in-memory call. It has the same status codes, messages, backpressure, cancellation and
- * deadlines as the real gRPC server.
+ * deadlines as the real gRPC server. The client's side (client-call.ts) calls `start` and the methods named `on…` over
+ * the simulated connection. The service's method sees this object as its context, its source of requests (`Incoming`)
+ * and its destination for responses (`Outgoing`).
  */
 
 import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
@@ -65,8 +67,10 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   #sink: Sink | undefined;
   #paused = false;
   #unread: Uint8Array[] = [];
+  /** The client has sent its last request. `#endDelivered` is set once a streaming method has been told so. */
   #halfClosed = false;
   #endDelivered = false;
+  /** A method that takes a single request has been called. */
   #started = false;
 
   constructor(
@@ -105,6 +109,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       const onDeadline = (): void => this.fail(rpcError('deadlineExceeded'));
       this.#deadline = this.#connection.host.after(this.timeoutMs, onDeadline);
     }
+    // A method with a stream of requests starts now, and any other when its one request arrives.
     if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
   }
 

@@ -1,10 +1,14 @@
 /**
- * Maps int64 ids to slots. It keeps the slots dense by reusing those of removed ids.
+ * Maps int64 ids, such as those of leases, to *slots*: small numbers with which the caller indexes its own arrays. It
+ * keeps the slots dense by reusing those of removed ids. Ids are passed as bigints or as two int32 halves, never as
+ * doubles.
  *
- * The table uses open addressing over typed arrays, so an id costs about 17 bytes and no garbage collection work. A
- * cell holds a slot and four bits of the id's hash, so a lookup usually reads one cell and one id. Removal shifts cells
- * back instead of leaving tombstones. Rehashing is incremental, because moving a million ids at once would stall the
- * member. Ids are passed as bigints or as two int32 halves, never as doubles.
+ * The table uses open addressing with linear probing over typed arrays, so an id costs about 17 bytes and no garbage
+ * collection work. A cell holds a slot and four bits of the id's hash, so a lookup usually reads one cell and one id.
+ *
+ * Rehashing a million ids at once would stall the member. So when half of the cells are occupied, the table allocates
+ * an array of twice the size, and each later insertion does a little of the work: first `#touchPage`, and then
+ * `#rehashStep`. Lookups use the old array, which stays complete, until the new one has every id.
  */
 
 import { assert } from '../assert.ts';
@@ -27,11 +31,11 @@ const rehashesPerAdd = 8;
 const cellsPerPage = 1_024;
 
 export class IdTable {
-  /** See `SLOT_MASK`. An empty cell is 0. Growth starts when half of the cells are occupied. */
+  /** See `SLOT_MASK`. An empty cell is 0. */
   #cells = new Int32Array(16);
   /**
-   * During growth, the array that will replace `#cells`. It contains the slots below `#rehashedSlots`, which is 0 at
-   * other times.
+   * During growth, the array that will replace `#cells`, with the slots below `#rehashedSlots`. At other times it is
+   * `#cells` itself, and `#rehashedSlots` is 0.
    */
   #nextCells = this.#cells;
   #rehashedSlots = 0;
@@ -158,7 +162,8 @@ export class IdTable {
     for (let at = hash & mask; ; at = (at + 1) & mask) {
       const cell = this.#cells[at] as number;
       if (cell === 0) return at;
-      if (((cell ^ hash) & ~SLOT_MASK) !== 0) continue;
+      const hasOtherHash = ((cell ^ hash) & ~SLOT_MASK) !== 0;
+      if (hasOtherHash) continue;
       const slot = (cell & SLOT_MASK) - 1;
       if (this.#idHalves.get(2 * slot + 1) === lo && this.#idHalves.get(2 * slot) === hi) return at;
     }
@@ -200,12 +205,14 @@ export class IdTable {
     this.#cells = this.#nextCells;
   }
 
-  /** Rehashes in slot order, for locality. The step scales with the slots per id, which a restore can make many. */
+  /** Copies the next few slots to the new array, in slot order for locality, or all if the old one is getting full. */
   #rehashStep(): void {
+    // After `restoreHalves`, most slots may be free. A step then covers more slots, so that it rehashes as many ids.
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
     const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#rehashedSlots + rehashesPerAdd * slotsPerId);
     for (let slot = this.#rehashedSlots; slot < end; slot++) {
+      // A free slot has no mark, but a lookup of what it holds does not lead back to it.
       const isOccupied = this.#freeHead === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
       if (isOccupied) insertCell(this.#nextCells, this.#hashAt(slot), slot);
     }

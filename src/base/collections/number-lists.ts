@@ -1,6 +1,10 @@
 /**
  * Stores many mostly short lists of uint32 values in a few large arrays. A million single-element lists use 8 MB and
  * cause no garbage collection work. A list is identified by a positive integer handle. Handle 0 is the empty list.
+ *
+ * A list occupies 2, 4, 8 or more consecutive cells, the first of which holds its length. Lists of one size form a
+ * *size class*, and are packed into arrays called *chunks*. A handle consists of the class and the list's index in it.
+ * A list that outgrows its cells, or shrinks to a quarter of them, moves to another class, and so gets a new handle.
  */
 import { assert } from '../assert.ts';
 import { allocStateMemory } from '../bytes.ts';
@@ -143,8 +147,10 @@ export class NumberLists {
   }
 
   #allocate(capacity: number): number {
+    // The smallest class that holds this many values.
     let sizeClass = 31 - Math.clz32(capacity);
-    // Overflow into a larger class. Deleting a huge range creates a single-element list per key, and must not fail.
+    // Deleting a huge range of keys creates a list of one element for each, which may use up the handles of that class.
+    // The deletion must not fail, so a larger class is then used.
     while (this.#classes[sizeClass]?.isFull(this.#listsMax) === true) sizeClass += 1;
     while (this.#classes.length <= sizeClass) this.#classes.push(new SizeClass(this.#classes.length));
     const at = (this.#classes[sizeClass] as SizeClass).allocate();

@@ -1,9 +1,11 @@
 /**
- * A hash table from keys to slots, using open addressing over typed arrays. A 4-byte cell holds a slot and four bits of
- * the key's hash, so a lookup usually compares only one key. The table consists of segments that grow and split
- * independently (extendible hashing), which avoids long rehashing pauses.
+ * A hash table from keys to *slots*, the row numbers under which `KeyTable` stores the keys (see `KeyMatcher`). It uses
+ * open addressing with linear probing over typed arrays. A 4-byte cell holds a slot and four bits of the key's hash,
+ * its *tag*, so a lookup usually compares only one key.
  *
- * The keys themselves are stored by `KeyTable`, which implements `KeyMatcher`.
+ * Rehashing millions of keys at once would stall the member. So the table consists of small *segments*, and a
+ * *directory* maps some bits of the hash to a segment (extendible hashing). A segment that fills up doubles its cells,
+ * or at `cellsMax` splits in two. For example, the directory [A, B] becomes [A, B, C, B] when A splits into A and C.
  * Invariants: S5 (growth stops before space runs out).
  */
 
@@ -31,7 +33,7 @@ export const slotsMax = SLOT_MASK;
 interface Segment {
   readonly cells: Int32Array;
   size: number;
-  /** Distance between the directory entries that point to this segment. */
+  /** Distance between the directory entries that point to this segment: in [A, B, C, B], 2 for B and 4 for A. */
   stride: number;
 }
 
@@ -74,15 +76,19 @@ export class SlotHashTable {
     this.#hashes.set(slot, hash);
     const segment = this.#segmentFor(hash);
     put(segment, hash, slot);
-    if (segment.size * 4 > segment.cells.length * 3) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
+    const isFull = segment.size * 4 > segment.cells.length * 3;
+    if (isFull) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
   }
 
-  /** Hashes the loaded key in `bytes[start, start + length)` for `finishRestore`. `view` covers the same memory. */
+  /**
+   * Loading a stored state calls this for each key, and then `finishRestore`. It only notes the hash of the key in
+   * `bytes[start, start + length)`. `view` covers the same memory as `bytes`.
+   */
   restore(slot: number, bytes: Uint8Array, start: number, length: number, view: DataView): void {
     this.#hashes.set(slot, hashKey(bytes, start, length, this.#seed, view));
   }
 
-  /** Adds the restored slots, which are those below `count`, to an empty table. Yields work units. */
+  /** Adds the restored slots, which are those below `count`, to an empty table. Yields the cost of each step. */
   *finishRestore(count: number): Generator<number, void> {
     yield* this.reserve(count);
     yield* visitInSteps(0, count, (from, to) => {
@@ -90,7 +96,10 @@ export class SlotHashTable {
     });
   }
 
-  /** Preallocates an empty table for `count` slots. Yields work units. Nothing may be added until it finishes. */
+  /**
+   * Preallocates an empty table for `count` slots. Yields the cost of each step. Nothing may be added until it
+   * finishes.
+   */
   *reserve(count: number): Generator<number, void> {
     let stride = 1;
     while (stride * reservedSlots < count && stride < segmentsMax) stride *= 2;
@@ -145,6 +154,7 @@ export class SlotHashTable {
       segment.stride *= 2;
       this.#addToDirectory({ cells: this.#pool.acquire(), size: 0, stride: segment.stride }, first + stride);
     }
+    // The directory now points to empty segments, into which the old cells are inserted again.
     for (let at = 0; at < cells.length; at++) {
       const cell = cells[at] as number;
       if (cell === 0) continue;
@@ -193,6 +203,7 @@ function hashKey(key: Uint8Array, start: number, length: number, seed: number, v
   let b = ~seed;
   let c = 0x6c796765 ^ a;
   let d = 0x74656462 ^ b;
+  // One round for each whole word, one for the last word, and three to finalize.
   for (let n = 0; n <= words + 3; n++) {
     let word = 0;
     if (n < words) word = view === undefined ? readInt32LE(key, start + n * 4) : view.getInt32(start + n * 4, true);

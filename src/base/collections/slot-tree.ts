@@ -1,7 +1,7 @@
 /**
- * A B+tree of slots in key order. Branches store their subtree size, so lookup, insertion, deletion and counting a
- * range all take O(log n). Leaves hold only slot numbers and the caller stores the keys, so ten million keys need only
- * about 50,000 heap objects.
+ * A B+tree of *slots*, the row numbers under which the caller stores its keys, in key order. Branches store their
+ * subtree size, so lookup, insertion, deletion and counting a range all take O(log n). Leaves hold only the slots, so
+ * ten million keys need only about 50,000 heap objects.
  */
 import { assert } from '../assert.ts';
 import type { ByteString } from '../bytes.ts';

@@ -1,13 +1,18 @@
 /**
- * A lazy hierarchical timing wheel that tracks a due time for each slot. It is built for a million slots that are
- * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket.
- * The caller supplies the time. The wheel never moves backwards, and rounds up to whole milliseconds so that no slot is
+ * A hierarchical timing wheel, which keeps a due time for each *slot*, such as the row number of a lease, and finds the
+ * slots that are due. The caller supplies the time. Due times are rounded up to whole milliseconds, so that no slot is
  * returned early.
  *
- * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more
- * than 2^32 ms ahead wait in the farthest bucket and are rescheduled from there. Buckets are circular doubly linked
- * lists stored in two columns. Nodes below `SENTINELS` are list heads, and the others are slots. A slot keeps its due
- * time after `take`, so it can be put back.
+ * There are four levels of 256 *buckets*, which are 1 ms, 256 ms, 65.5 s and 4.66 h wide. A slot goes into the lowest
+ * level that reaches its due time, or into the farthest bucket if none does. A *cursor* follows the clock. When it
+ * enters a bucket, that bucket *cascades*: each slot moves to a lower level or, if its time has come, to the list of
+ * due slots. So a slot that is due in 10 s waits on the second level, and on the first for its last 256 ms at most.
+ *
+ * A million leases are renewed again and again. So postponing a slot only writes its new due time, and the slot moves
+ * when its old bucket cascades.
+ *
+ * The buckets and the due list are circular doubly linked lists, stored in the columns `#next` and `#prev`. The nodes
+ * below `SENTINELS` are the heads of the lists, and slot n is node `SENTINELS + n`.
  */
 import { assert } from '../assert.ts';
 import { Float64Column, Int32Column, Uint8Column } from './columns.ts';
@@ -94,8 +99,7 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
     const end = Math.floor(clockMs);
     let moves = 0;
     while (this.#cursor <= end) {
-      // Cascade: move the slots of each bucket that starts now to lower levels, highest first. This can resume after
-      // any move.
+      // Each bucket that starts at the cursor cascades, the highest first. This can resume after any move.
       for (let level = LEVELS - 1; level >= 0; level--) {
         const width = WIDTHS[level] as number;
         if (this.#cursor % width !== 0) continue;
@@ -127,16 +131,18 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
   }
 
   /**
-   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined
-   * if there is none. The search gives up after `scanMax` postponed slots, and then returns the time that it has
-   * reached plus `lateMsMax`, the delay that the caller tolerates. Call it right after `advance` has returned true for
-   * the current time.
+   * Tells the caller when to call `advance` next: the first millisecond up to `untilMs` at which a slot is due or a
+   * higher bucket cascades, or undefined if there is none. Call it right after `advance` has returned true.
+   *
+   * The buckets may be full of slots that have been postponed. The search gives up after `scanMax` of those, and
+   * returns the time that it has reached plus `lateMsMax`, the delay that the caller tolerates.
    */
   nextDue(untilMs: Reading, scanMax: number, lateMsMax = 0): number | undefined {
     let scanned = 0;
     for (let ms = this.#cursor; ms <= untilMs; ms++) {
       if (ms % BUCKETS === 0 && this.#cascadesAt(ms)) return ms;
       if (this.#counts[1] === 0) {
+        // The lowest level is empty, so nothing can happen before the next multiple of 256 ms.
         ms += BUCKETS - 1 - (ms % BUCKETS);
         continue;
       }
@@ -149,7 +155,7 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
     return undefined;
   }
 
-  /** Removes a slot from the wheel but keeps its due time. */
+  /** Removes a slot from the wheel but keeps its due time, so that it can be put back. */
   take(slot: number): void {
     assert(this.has(slot), 'wheel: a slot that is taken must be in the wheel');
     this.#unlink(slot);
