@@ -63,6 +63,8 @@ export class ReconnectingChannel implements Channel {
   #verifying: Promise<void> | undefined;
   /** The connection on which a learner has rejected a call since the last `ready`. Probes do not reveal one. */
   #learner: MemberConnection | undefined;
+  /** The connection on which the member has refused the user, until a call on it succeeds. */
+  #refused: MemberConnection | undefined;
 
   constructor(endpoint: string, dialer: Dialer) {
     this.endpoint = endpoint;
@@ -107,6 +109,7 @@ export class ReconnectingChannel implements Channel {
     try {
       const response = await connection.unary(path, request, options);
       this.#recordResponse(sent);
+      if (this.#refused === connection) this.#refused = undefined;
       return response;
     } catch (error) {
       this.#recordFailure(connection, error);
@@ -147,6 +150,9 @@ export class ReconnectingChannel implements Channel {
   /** Moves to new credentials once the member has accepted them, because the old ones are about to be refused. */
   #checkCredentials({ monotonicMs }: Instant): void {
     this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
+    // The old credentials may be withdrawn already. A watch that is opened with them is then refused in a message,
+    // which this class does not see, and stays without events. So a refused connection is replaced at once.
+    if (this.#refused === this.#current) this.#replaceIfOutdated();
     if (!this.#isOutdated()) return;
     const [old, candidate] = [this.#current, this.#open()];
     const probe = inBackground(() => candidate.probe(credentialsCheckMs, undefined)).catch(() => false);
@@ -192,8 +198,11 @@ export class ReconnectingChannel implements Channel {
   }
 
   #recordFailure(connection: MemberConnection, failure: unknown): void {
-    if (failure instanceof CallFailure && failure.message.includes(learnerText)) this.#learner = connection;
-    if (failure instanceof CallFailure && refusalCodes.includes(failure.grpcCode)) this.#replaceIfOutdated();
+    if (!(failure instanceof CallFailure)) return;
+    if (failure.message.includes(learnerText)) this.#learner = connection;
+    if (!refusalCodes.includes(failure.grpcCode)) return;
+    this.#refused = connection;
+    this.#replaceIfOutdated();
   }
 
   async #probeBeforeWrite(): Promise<void> {

@@ -1,5 +1,6 @@
 /** A channel whose credentials have been replaced, as by the rotation of a cluster file. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import { ReconnectingChannel } from '../../../src/client/transport/reconnecting-channel.ts';
 
 test.each([
@@ -51,4 +52,25 @@ test.each([true, false])('an open stream is told to move only if the new credent
   // After a failure, the channel takes the new credentials untried.
   await Promise.all([channel.ready(1_000).catch(() => {}), vi.advanceTimersByTimeAsync(5_000)]);
   expect(outdated.mock.calls.length > 0).toBe(isAccepted);
+});
+
+test.each([
+  ['was refused', ['refused'], 'new'],
+  ['has served again since a refusal', ['refused', 'served'], 'old'],
+])('on a connection that %s, the next stream uses the right credentials', async (_, calls, expected) => {
+  vi.useFakeTimers();
+  onTestFinished(() => vi.useRealTimers());
+  let credentials = 'old';
+  const unary = async (path) => {
+    if (path === 'refused') throw new CallFailure(grpcCodes.permissionDenied, 'permission denied', true);
+  };
+  const dial = () => {
+    const used = credentials;
+    return { used, unary, stream: () => used, probe: () => new Promise(() => {}), whenIdle() {} };
+  };
+  const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: ({ used }) => used !== credentials });
+  for (const path of calls) await channel.unary(path).catch(() => {});
+  credentials = 'new';
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(channel.stream('/watch', {}, {})).toBe(expected);
 });
