@@ -3,6 +3,7 @@
 import { CommandLine } from '../cluster/command-line.ts';
 import { busyClient } from './bench/busy-client.ts';
 import { capacity } from './bench/capacity.ts';
+import { commands } from './bench/commands.ts';
 import { freshness } from './bench/compare/freshness.ts';
 import { roundTrips } from './bench/compare/round-trips.ts';
 import { stock } from './bench/compare/stock.ts';
@@ -26,6 +27,7 @@ const benchmarks = new Map<string, Benchmark>(
   Object.entries({
     locks,
     operations,
+    commands,
     stock,
     'round-trips': roundTrips,
     freshness,
@@ -50,7 +52,7 @@ function help(): string {
   return `Usage: npm run bench -- BENCHMARK [flags]
 
 Each benchmark starts its own clusters on loopback ports and prints a Markdown table. Run it on an idle Linux machine.
-etcd is built once with Go 1.26 or newer. Set BENCH_ETCD=PATH to use another binary.
+etcd is built once with Go 1.27 or newer. Set BENCH_ETCD=PATH to use another binary.
 
 Benchmarks, with their flags and defaults:
 ${entries.join('')}
