@@ -156,27 +156,27 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
 
   // 5. Record the new boot and data format. They are durable before anything else changes or is sent.
   const identity = nextBoot(previous);
-  await writeIdentity(files.identity, identity, { guard: () => assertUnchanged(paths, previous) });
+  await writeIdentity(files.identity, identity, { assertOwned: () => assertUnchanged(paths, previous) });
   const ownership = new Ownership(files.identity, identity, paths.root);
-  const guard = ownership.assertOwned;
+  const { assertOwned } = ownership;
   // Read both files again, because a previous process could have updated them until now.
   const knownBoots = await KnownBoots.open(files.peers);
   const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
-  for (const guarded of [knownBoots, secrets, quarantine]) guarded.guard = guard;
+  for (const writer of [knownBoots, secrets, quarantine]) writer.assertOwned = assertOwned;
   // If the member last ran on another host, the lock does not prove that its process has exited. Fence that process off
   // by replacing the segment files that it has open. IDENTITY was written first, so that the process stops
   // acknowledging its writes.
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
-    await guard();
+    await assertOwned();
     log = await walProvider.open(generation.log, { identity: previous, scheduler, lastAtLeast, shouldFence: true });
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
   await recordKernelBoot(paths);
   await secrets.saveIfNew();
-  const warning = await refreshMembers(files.members, membership, guard);
+  const warning = await refreshMembers(files.members, membership, assertOwned);
   if (warning !== undefined) notice(warning);
-  await guard();
+  await assertOwned();
   const { backend, message } = await activateBackend(
     choice,
     generation.backend,
@@ -192,7 +192,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     quarantine.onBackendWritten(applied.appliedIndex);
     // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of
     // the state.
-    for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
+    for (const path of await removeOtherGenerations(paths.member, identity.generation, assertOwned)) {
       notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
     }
   }

@@ -62,12 +62,12 @@ export class DiskRepair {
   }
 
   /** Whether `damage` is only a write that found the disk full, so that no data is at risk. */
-  get isIntact(): boolean {
-    return this.#storage.current.isIntact === true && this.#storage.smallFileDamage === undefined;
+  get isOnlyDiskFull(): boolean {
+    return this.#storage.current.isOnlyDiskFull === true && this.#storage.smallFileDamage === undefined;
   }
 
   /** Whether IDENTITY, the log or the backend has been deleted, and that is not known yet. It reads no data. */
-  async hasMissingFiles(): Promise<boolean> {
+  async checkForMissingFiles(): Promise<boolean> {
     const { member } = this.#paths;
     const { current, identity } = this.#storage;
     const paths = [
@@ -79,7 +79,7 @@ export class DiskRepair {
     const missing = paths[found.indexOf(false)];
     if (missing === undefined || current !== this.#storage.current) return false;
     // A generation that found the disk full cannot be scrubbed.
-    if (this.isIntact) current.backend.owner.onDamage(`${missing} is missing`);
+    if (this.isOnlyDiskFull) current.backend.owner.onDamage(`${missing} is missing`);
     return this.damage === undefined;
   }
 
@@ -157,7 +157,9 @@ export class DiskRepair {
    */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
-    const missingMiB = Math.ceil((bytes + (this.isIntact ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20);
+    const missingMiB = Math.ceil(
+      (bytes + (this.isOnlyDiskFull ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20,
+    );
     if (missingMiB > 0) {
       throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
     }

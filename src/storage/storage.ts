@@ -25,7 +25,7 @@
  * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an
  * older release refuses to start instead of treating the data as damaged (S7).
  *
- * The WAL's encoding and recovery, and etcd's file format for backups, do no I/O and are in `src/storage/format`.
+ * The WAL's encoding and replay, and etcd's file format for backups, do no I/O and are in `src/storage/format`.
  *
  * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node decides what to
  * write. A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may
@@ -59,7 +59,7 @@ import { type Identity, writeIdentity } from './datadir/identity.ts';
 import { refreshMembers, writeMembers } from './datadir/members-file.ts';
 import type { Ownership } from './datadir/ownership.ts';
 import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
-import { type Guard, removeTree, type StepHook } from './fs/durable.ts';
+import { type OwnershipCheck, removeTree, type StepHook } from './fs/durable.ts';
 import { type DiskSpace, measureSpace } from './fs/space.ts';
 import { scrubBackend } from './scrub/backend.ts';
 import { ScrubReader } from './scrub/reader.ts';
@@ -82,7 +82,7 @@ interface Generation {
    * `damage` is only a write that found the disk full. The files cannot be continued, but a restart would find all
    * acknowledged data.
    */
-  isIntact?: boolean;
+  isOnlyDiskFull?: boolean;
   /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
   isBackendAbandoned?: boolean;
   /**
@@ -114,7 +114,7 @@ export class MemberStorage {
   /** Receives snapshots for the next generation. */
   readonly stage: SnapshotStage;
   /** Rejects if another process has taken over the data directory. */
-  readonly assertOwned: Guard;
+  readonly assertOwned: OwnershipCheck;
   /** A repair closes this gate to pause backend writes. */
   readonly backendWrites = new WriteGate();
   /** Damage to IDENTITY or another small file that is not repaired yet. */
@@ -249,7 +249,7 @@ export class MemberStorage {
     if (isCausedByDamage(error) || this.smallFileDamage !== undefined) {
       this.#reportDamage(this.#current, classifyBackendError(error).text);
     } else if (isCausedByFullDisk(error)) {
-      this.#reportDamage(this.#current, classifyBackendError(error).text, { isIntact: true });
+      this.#reportDamage(this.#current, classifyBackendError(error).text, { isOnlyDiskFull: true });
     }
     return this.#current.damage !== undefined;
   }
@@ -476,9 +476,9 @@ export class MemberStorage {
 
   #attachCallbacks(generation: Generation): Generation {
     const { wal, backend } = generation;
-    const guard = this.assertOwned;
+    const { assertOwned } = this;
     wal.setOwner({
-      guard,
+      assertOwned,
       onDamage: (description) => this.#reportDamage(generation, description),
       // A repair closes `#logWrites` and waits for the write in flight. Retrying would block the repair, so the write
       // fails instead, and is repeated in the new WAL.
@@ -486,16 +486,16 @@ export class MemberStorage {
         generation === this.#current && !this.#logWrites.isClosed && this.#tolerateAsDamage(error),
     });
     backend.owner = {
-      guard,
+      assertOwned,
       onDamage: (description) => this.#reportDamage(generation, `${backend.directory}: ${description}`),
     };
     return generation;
   }
 
-  #reportDamage(generation: Generation, description: string, { isIntact = false } = {}): void {
-    const isNews = generation.damage === undefined || (generation.isIntact === true && !isIntact);
+  #reportDamage(generation: Generation, description: string, { isOnlyDiskFull = false } = {}): void {
+    const isNews = generation.damage === undefined || (generation.isOnlyDiskFull === true && !isOnlyDiskFull);
     if (generation !== this.#current || !isNews) return;
-    generation.isIntact = isIntact;
+    generation.isOnlyDiskFull = isOnlyDiskFull;
     generation.damage = description;
     this.onDamage(description);
   }
@@ -519,7 +519,7 @@ export class MemberStorage {
 
   #writeIdentity(identity: Identity, hook = this.#options.hook): Promise<void> {
     const { paths } = this.#options;
-    return writeIdentity(memberPaths(paths.member).identity, identity, { guard: this.assertOwned, hook });
+    return writeIdentity(memberPaths(paths.member).identity, identity, { assertOwned: this.assertOwned, hook });
   }
 
   #assertNotInstalling(): void {

@@ -14,7 +14,7 @@ import { StateMachine } from '../../src/core/state/state-machine.ts';
 import { decodeForwarded, decodePayload, encodeCommand, packCommands } from '../../src/core/store/commands/codec.ts';
 import { unpackRecords } from '../../src/core/store/records/version-pack.ts';
 import { isPeerUrl, peerUrlHost } from '../../src/transport/peer/address.ts';
-import { readProbeResponse, writeProbeResponse } from '../../src/transport/peer/bootstrap-probe.ts';
+import { readBootQueryResponse, writeBootQueryResponse } from '../../src/transport/peer/boot-query.ts';
 import { Channel } from '../../src/transport/peer/channel.ts';
 import { localPeerInfo, readHello, writeHello } from '../../src/transport/peer/handshake/hello.ts';
 import { newRejection, readRejection, writeRejection } from '../../src/transport/peer/handshake/rejection.ts';
@@ -98,7 +98,7 @@ const decoders: Record<string, (frame: Frame) => unknown> = {
   snapshotPack: ({ body, owned }) => unpackRecords(snapshot.readSnapshotPacks(body, owned) ?? []),
   snapshotEnd: ({ body }) => snapshot.readSnapshotEnd(body),
   refusal: ({ body }) => readRejection(body),
-  askAnswer: ({ body }) => readProbeResponse(body),
+  askAnswer: ({ body }) => readBootQueryResponse(body),
   marks: ({ body }) => readSecrets(new ByteReader(body)),
 };
 
@@ -114,7 +114,7 @@ export function seeds(): Buffer[] {
     ...seedMessages().map((message) => record('message', writePeerMessage, message)),
     record('hello', writeHello, hello),
     record('refusal', writeRejection, newRejection('notReady', 'starting')),
-    record('askAnswer', writeProbeResponse, { knownBoot: 1 }),
+    record('askAnswer', writeBootQueryResponse, { knownBoot: 1 }),
     record('snapshotHead', snapshot.writeSnapshotHeader, { ...envelope, meta: { index: 9, term: 1, configuration } }),
     record('snapshotChunk', snapshot.writeSnapshotRecords, [backend.meta]),
     record('snapshotEnd', snapshot.writeSnapshotEnd, 3),

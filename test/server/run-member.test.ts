@@ -12,7 +12,7 @@ import { openLogDestinations } from '../../src/server/config/log-destinations.ts
 import { createLogger } from '../../src/server/log/logger.ts';
 import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
-import { WalRecovery } from '../../src/storage/format/wal-recovery.ts';
+import { WalReplay } from '../../src/storage/format/wal-replay.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import { tempDir } from '../support/temp.ts';
 
@@ -34,13 +34,13 @@ test('only the node retains the state and entries loaded at startup', async () =
   const config = await singleMemberConfig();
   // A spy would retain its arguments.
   const loaded = new Map<string, WeakRef<object>>();
-  const [{ attach }, { finish }] = [Applier.prototype, WalRecovery.prototype];
+  const [{ attach }, { finish }] = [Applier.prototype, WalReplay.prototype];
   Applier.prototype.attach = function (machine) {
     loaded.set('state', new WeakRef(machine));
     // As after a snapshot.
     return attach.call(this, new StateMachine());
   };
-  WalRecovery.prototype.finish = function () {
+  WalReplay.prototype.finish = function () {
     const found = finish.call(this);
     if (found.type === 'log') loaded.set('entries', new WeakRef(found.loaded.entries));
     return found;
@@ -51,7 +51,7 @@ test('only the node retains the state and entries loaded at startup', async () =
     stop.abort();
     await ended;
     Object.assign(Applier.prototype, { attach });
-    Object.assign(WalRecovery.prototype, { finish });
+    Object.assign(WalReplay.prototype, { finish });
   });
 
   await new Promise<void>((ready) => {

@@ -173,7 +173,7 @@ export class Simulation {
   }
 
   /**
-   * A member that lost its directory must not start again if a peer knows it (`transport/peer/bootstrap-probe.ts`).
+   * A member that lost its directory must not start again if a peer knows it (`transport/peer/boot-query.ts`).
    * Retries while peers are unreachable.
    */
   mayStartEmpty(member: SimMember): boolean {

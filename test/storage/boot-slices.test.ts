@@ -10,7 +10,7 @@ import { DiskBackend } from '../../src/storage/backend/backend.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { VarintReader } from '../../src/storage/backend/leveldb/varint-reader.ts';
 import { decodeEntries } from '../../src/storage/format/wal-group.ts';
-import { copyIfSparse } from '../../src/storage/format/wal-recovery.ts';
+import { copyIfSparse } from '../../src/storage/format/wal-replay.ts';
 import { put } from '../core/state/support/commands.ts';
 import { BackendFixture } from './backend/version-files/fixture.ts';
 import { boot, entryAt, freshMember, run } from './test-member.ts';

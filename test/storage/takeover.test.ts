@@ -208,10 +208,10 @@ test('a start that loses the directory later removes no generation or quarantine
     await simulateTakeoverAndInstall(paths),
   ];
   await mkdir(quarantined);
-  const guard = (): Promise<void> => Promise.reject(new Error('taken'));
-  await expect(removeOtherGenerations(paths.member, 1, guard)).rejects.toThrow('taken');
+  const assertOwned = (): Promise<void> => Promise.reject(new Error('taken'));
+  await expect(removeOtherGenerations(paths.member, 1, assertOwned)).rejects.toThrow('taken');
   const quarantine = await BackendQuarantine.open(memberGeneration(paths).backend, 0, () => undefined);
-  quarantine.guard = guard;
+  quarantine.assertOwned = assertOwned;
   await expect(quarantine.add(2)).rejects.toThrow('taken');
   quarantine.onBackendWritten(1);
   await quarantine.settled();

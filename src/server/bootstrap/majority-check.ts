@@ -9,8 +9,8 @@ import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
 import type { ExistingMember } from '../../storage/datadir/inspect.ts';
 import { listUrls } from '../../transport/peer/address.ts';
 import type { DialOptions } from '../../transport/peer/connect.ts';
-import { probeForData, readMemberCertificate } from '../../transport/peer/data-probe.ts';
 import { inquire } from '../../transport/peer/inquiry.ts';
+import { queryHasData, readMemberCertificate } from '../../transport/peer/inspect-address.ts';
 import { requestJoin } from '../../transport/peer/join.ts';
 import { defaultTimings } from '../../transport/peer/timings.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
@@ -50,7 +50,7 @@ export async function checkNoMajority(
     clusterFile === undefined ? storedAddresses(config, stored) : listedAddresses(clusterFile, stored.membership);
   const find = (address: Address): Promise<RunningPeer | undefined> =>
     clusterFile === undefined
-      ? probePeer(address, stored, options, stop)
+      ? queryPeer(address, stored, options, stop)
       : inquirePeer(address, clusterFile, stored, options, stop);
   const [found, responses] = await Promise.all([
     Promise.all(addresses.map(find)),
@@ -103,14 +103,14 @@ function listedAddresses(file: ClusterFileConfig, membership: Membership | undef
     .map(([name, url]) => ({ url, id: membership?.members.find((each) => each.name === name)?.id ?? NO_MEMBER }));
 }
 
-async function probePeer(
+async function queryPeer(
   address: Address,
   { identity: { clusterId, memberId }, membership }: ExistingMember,
   options: DialOptions,
   stop: AbortSignal,
 ): Promise<RunningPeer | undefined> {
   const ids = { clusterId, member: memberId, target: address.id, membershipVersion: membershipVersion(membership) };
-  const hasData = await probeForData(address.url, ids, options, stop);
+  const hasData = await queryHasData(address.url, ids, options, stop);
   if (hasData !== undefined) return hasData ? address : undefined;
   const certificate = await readMemberCertificate(address.url, options.timings.connectMs, stop);
   return certificate && { ...address, isUnverified: true };

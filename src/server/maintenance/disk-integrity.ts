@@ -54,7 +54,7 @@ export class DiskIntegrity {
       state: () => (node.raft.needsSnapshot ? undefined : node.machine),
       onDamage: (damage) => {
         this.selfRepair.onDamage(damage);
-        if (diskRepair.isIntact) return;
+        if (diskRepair.isOnlyDiskFull) return;
         this.scrubber.request();
         void peers.reportDiskDamage();
       },
@@ -79,7 +79,7 @@ export class DiskIntegrity {
     gauge('leasehold_disk_damaged', damaged, () => selfRepair.status !== undefined);
     counter('leasehold_disk_repairs_total', 'Completed repairs of the data directory.', () => selfRepair.repairs);
     const pending = 'Whether a write has found the disk full, and the data directory has yet to be rewritten.';
-    gauge('leasehold_disk_rewrite_pending', pending, () => this.#options.diskRepair.isIntact);
+    gauge('leasehold_disk_rewrite_pending', pending, () => this.#options.diskRepair.isOnlyDiskFull);
     const failed = 'Failed attempts to repair the data directory.';
     counter('leasehold_disk_repair_failures_total', failed, () => selfRepair.failures);
     const completed = 'Unix time at which the last scrub ended, or the member started.';
@@ -96,7 +96,7 @@ export class DiskIntegrity {
     const { lock, diskRepair, log } = this.#options;
     const check = async (): Promise<void> => {
       await lock.restore();
-      if (await diskRepair.hasMissingFiles()) this.scrubber.request();
+      if (await diskRepair.checkForMissingFiles()) this.scrubber.request();
     };
     this.#presenceCheck ??= check()
       .catch((error: unknown) => log.debug('could not check that the data directory exists', { error }))

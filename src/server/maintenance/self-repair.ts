@@ -33,8 +33,8 @@ export class SelfRepair {
 
   /** One line for health checks and status responses; undefined if no damage is known. */
   get status(): string | undefined {
-    const { damage, isIntact } = this.#diskRepair;
-    if (damage === undefined || isIntact) return undefined;
+    const { damage, isOnlyDiskFull } = this.#diskRepair;
+    if (damage === undefined || isOnlyDiskFull) return undefined;
     const state = this.#lastError === undefined ? 'a repair is in progress' : `cannot repair it: ${this.#lastError}`;
     return `the data directory is damaged (${damage}); ${state}`;
   }
@@ -43,7 +43,7 @@ export class SelfRepair {
     const reaction = this.#isStopped
       ? 'this was found too late in the shutdown for a repair'
       : 'repairing it from memory, so do not restart this member';
-    if (this.#diskRepair.isIntact) {
+    if (this.#diskRepair.isOnlyDiskFull) {
       this.#log.warn('the disk is full; nothing is lost, and the data directory is rewritten when there is space', {
         damage,
       });
@@ -65,7 +65,7 @@ export class SelfRepair {
    * that the cluster does not need the state in this member's memory.
    */
   async waitUntilSafe(isStateExpendable: () => Promise<boolean>): Promise<void> {
-    if (this.#diskRepair.isIntact) return await this.#attempt;
+    if (this.#diskRepair.isOnlyDiskFull) return await this.#attempt;
     if (this.#diskRepair.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
     for (let checks = 0; this.#diskRepair.damage !== undefined && !(await isStateExpendable()); checks++) {
@@ -91,14 +91,14 @@ export class SelfRepair {
     const logProgress = (): void =>
       this.#log.info('repairing the data directory', { writtenBytes: this.#diskRepair.writtenBytes });
     const progress = setInterval(logProgress, progressIntervalMs);
-    const { isIntact } = this.#diskRepair;
+    const { isOnlyDiskFull } = this.#diskRepair;
     try {
       do await this.#diskRepair.run();
       while (this.#diskRepair.damage !== undefined);
       this.#lastError = undefined;
       this.#retryMs = retryMsMin;
       const tookMs = Math.round(performance.now() - startMs);
-      if (isIntact) this.#log.info('rewrote the data directory after a full disk', { tookMs });
+      if (isOnlyDiskFull) this.#log.info('rewrote the data directory after a full disk', { tookMs });
       else {
         this.repairs++;
         this.#log.warn('repaired the data directory; check the disk and the kernel log', { tookMs });
@@ -113,12 +113,12 @@ export class SelfRepair {
 
   #onFailure(error: unknown): void {
     const isFirst = this.#lastError === undefined;
-    const { isIntact } = this.#diskRepair;
-    if (!isIntact) this.failures++;
+    const { isOnlyDiskFull } = this.#diskRepair;
+    if (!isOnlyDiskFull) this.failures++;
     this.#lastError = error instanceof Error ? error.message : String(error);
     if (isFirst || performance.now() - this.#loggedAtMs >= retryMsMax) {
       this.#loggedAtMs = performance.now();
-      if (isIntact) {
+      if (isOnlyDiskFull) {
         this.#log.warn(`cannot rewrite the data directory yet: ${this.#lastError}; a restart needs less space`);
       } else {
         this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);

@@ -169,7 +169,7 @@ export async function openPeerPort(
       log.info('first start: checking with the other members before bootstrap', { name: config.name });
       const close = (): void => void peers.close();
       stop.addEventListener('abort', close);
-      const decision = await peers.probe((text, isWarning) => (isWarning ? log.warn(text) : log.info(text)));
+      const decision = await peers.decideFirstStart((text, isWarning) => (isWarning ? log.warn(text) : log.info(text)));
       stop.removeEventListener('abort', close);
       stop.throwIfAborted();
       if (decision === undefined) throw new StartupError('the peer port was closed before the other members responded');

@@ -21,7 +21,7 @@ import { type BackendOwner, VersionFiles } from './version-files/version-files.t
 
 export class DiskBackend implements Backend {
   readonly level: LevelStore;
-  owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
+  owner: BackendOwner = { assertOwned: () => Promise.resolve(), onDamage: () => undefined };
   readonly #fileBytes: number | undefined;
   /** Obsolete version files, which are deleted once they have no readers. */
   readonly #retired: RetiredFiles;
@@ -38,7 +38,7 @@ export class DiskBackend implements Backend {
   constructor(level: LevelStore, fileBytes?: number) {
     this.level = level;
     this.#fileBytes = fileBytes;
-    this.#retired = new RetiredFiles(level.directory, () => this.owner.guard());
+    this.#retired = new RetiredFiles(level.directory, () => this.owner.assertOwned());
   }
 
   static async create(directory: string, scheduler: Scheduler): Promise<DiskBackend> {

@@ -10,14 +10,14 @@ import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Index } from '../../core/raft/entry.ts';
 import { renamePath, syncDirectory } from '../../platform/files.ts';
-import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
+import { type OwnershipCheck, pathExists, removeTree } from '../fs/durable.ts';
 
 /** Logs a message for the operator. */
 type Notice = (line: string) => void;
 
 export class BackendQuarantine {
   /** Called before each rename or removal. Rejects if another process has taken over the data directory. */
-  guard: Guard | undefined;
+  assertOwned: OwnershipCheck | undefined;
   readonly #backendPath: string;
   /** An upper bound on the applied index of every quarantined backend. */
   readonly #indexMax: Index;
@@ -73,7 +73,7 @@ export class BackendQuarantine {
     this.#directories = [];
     for (const directory of obsolete) {
       this.#removing = this.#removing
-        .then(this.guard)
+        .then(this.assertOwned)
         .then(() => removeTree(directory))
         .then(() => this.#notice(`${directory}: removed, because the backend has caught up with it`))
         .catch((error: unknown) => {
@@ -87,7 +87,7 @@ export class BackendQuarantine {
   }
 
   async #rename(from: string, to: string): Promise<void> {
-    await this.guard?.();
+    await this.assertOwned?.();
     await renamePath(from, to);
     await syncDirectory(dirname(this.#backendPath));
   }

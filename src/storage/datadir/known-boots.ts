@@ -8,7 +8,7 @@
  * Invariants: S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
 import type { MemberId } from '../../core/raft/entry.ts';
-import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
+import { type OwnershipCheck, readIfExists, type StepHook } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
@@ -34,7 +34,7 @@ export class KnownBoots {
   #written = 0;
   readonly #writes = new SerialQueue();
   /** Called before each write. Rejects if another process has taken over the data directory. */
-  guard: Guard | undefined;
+  assertOwned: OwnershipCheck | undefined;
   /** Called when the file's contents are uncertain and the process must exit. The default throws an uncaught error. */
   onFatalError: (error: Error) => void = (error) => {
     queueMicrotask(() => {
@@ -86,7 +86,9 @@ export class KnownBoots {
 
   /** Replaces a damaged file. A failure does not end the process, because the file was already unusable. */
   rewrite(): Promise<void> {
-    return this.#writes.run(() => replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard }));
+    return this.#writes.run(() =>
+      replaceFile(this.#path, formatKnownBoots(this.#boots), { assertOwned: this.assertOwned }),
+    );
   }
 
   async #write(): Promise<void> {
@@ -97,7 +99,7 @@ export class KnownBoots {
       this.#hook?.(step);
     };
     try {
-      await replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard, hook });
+      await replaceFile(this.#path, formatKnownBoots(this.#boots), { assertOwned: this.assertOwned, hook });
       this.#written = recorded;
     } catch (cause) {
       const error = fileSystemError(this.#path, 'record peer boots', cause);

@@ -12,7 +12,7 @@ import { renamePath, syncDirectory, syncDirectoryBlocking } from '../../platform
 import { Scheduler } from '../../platform/scheduler.ts';
 import type { DiskBackend } from '../backend/backend.ts';
 import { createBackend } from '../backend/open.ts';
-import { type Guard, makeDirectory, noHook, removeTree, type StepHook } from '../fs/durable.ts';
+import { makeDirectory, noHook, type OwnershipCheck, removeTree, type StepHook } from '../fs/durable.ts';
 import { FsWal, type WalProvider } from '../wal/fs-wal.ts';
 import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
 import { type BootId, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
@@ -108,12 +108,16 @@ export function disownMember(
 }
 
 /** Removes all generations but the given one: snapshots that were not installed, and generations replaced by one. */
-export async function removeOtherGenerations(member: string, generation: number, guard: Guard): Promise<string[]> {
+export async function removeOtherGenerations(
+  member: string,
+  generation: number,
+  assertOwned: OwnershipCheck,
+): Promise<string[]> {
   const removed: string[] = [];
   for (const name of await readdir(member)) {
     const found = parseGenerationName(name);
     if (found === undefined || found === generation) continue;
-    await guard();
+    await assertOwned();
     await removeTree(join(member, name));
     removed.push(join(member, name));
   }

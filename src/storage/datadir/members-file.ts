@@ -11,7 +11,7 @@ import {
   membershipVersion,
 } from '../../core/raft/confchange/membership.ts';
 import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
-import { type Guard, readIfExists } from '../fs/durable.ts';
+import { type OwnershipCheck, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
 
@@ -63,18 +63,22 @@ export async function readMembers(path: string): Promise<Membership | undefined>
   return bytes === undefined ? undefined : parseMembers(bytes);
 }
 
-export async function writeMembers(path: string, membership: Membership, guard?: Guard): Promise<void> {
-  await replaceFile(path, formatMembers(membership), { guard });
+export async function writeMembers(path: string, membership: Membership, assertOwned?: OwnershipCheck): Promise<void> {
+  await replaceFile(path, formatMembers(membership), { assertOwned });
 }
 
 /** Writes the file, unless it already holds `membership` or a newer list. Returns a warning if that fails. */
-export async function refreshMembers(path: string, membership: Membership, guard?: Guard): Promise<string | undefined> {
+export async function refreshMembers(
+  path: string,
+  membership: Membership,
+  assertOwned?: OwnershipCheck,
+): Promise<string | undefined> {
   try {
     const found = await readIfExists(path).catch(() => undefined);
     // A joining member is given the newest list, and then applies all older ones from the log.
     const isOlder = found !== undefined && membershipVersion(parseMembers(found)) > membershipVersion(membership);
     if (!isOlder && found?.toString('latin1') !== formatMembers(membership)) {
-      await writeMembers(path, membership, guard);
+      await writeMembers(path, membership, assertOwned);
     }
     return undefined;
   } catch (error) {

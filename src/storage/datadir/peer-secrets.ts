@@ -6,7 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../core/raft/entry.ts';
-import { type Guard, readIfExists } from '../fs/durable.ts';
+import { type OwnershipCheck, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseId, type TextLine } from './checksummed-text.ts';
@@ -19,7 +19,7 @@ type SecretsByMember = ReadonlyMap<MemberId, string>;
 
 export class PeerSecretsFile {
   /** Called before each write. Rejects if another process has taken over the data directory. */
-  guard: Guard | undefined;
+  assertOwned: OwnershipCheck | undefined;
   readonly #path: string;
   #known: SecretsByMember;
   readonly #isNew: boolean;
@@ -75,7 +75,9 @@ export class PeerSecretsFile {
   async #write(known: SecretsByMember): Promise<void> {
     const lines = [...known].map(([member, secret]): TextLine => ['mark', `${formatId(member)} ${secret}`]);
     try {
-      await replaceFile(this.#path, formatChecksummed('marks', SECRETS_FORMAT, lines), { guard: this.guard });
+      await replaceFile(this.#path, formatChecksummed('marks', SECRETS_FORMAT, lines), {
+        assertOwned: this.assertOwned,
+      });
     } catch (cause) {
       throw fileSystemError(this.#path, 'save the peer secrets', cause);
     }

@@ -1,5 +1,5 @@
 /**
- * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable
+ * A deterministic in-memory WAL for simulations, with the same encoding and replay as `FsWal`. A write is durable
  * once `completeSync` is called; a crash before that may leave any part of it.
  * Invariants: S1 (acknowledged writes survive power loss), R6 (persist before sending), R13 (no participation after
  * data loss).
@@ -9,8 +9,8 @@ import type { Prng } from '../../base/prng.ts';
 import type { Index, LogBase, WriteGroup } from '../../core/raft/entry.ts';
 import type { LoadedLog, Wal, WriteCallback } from '../../core/raft/wal.ts';
 import type { MemoryFiles } from './memory-files.ts';
-import { recoverWal, type WalExpectation } from './wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from './wal-repair.ts';
+import { replayWal, type WalExpectation } from './wal-replay.ts';
 import { segmentName, type WalDamage, type WalIdentity, type WalStep } from './wal-segment.ts';
 import { freshTail, WalTail } from './wal-tail.ts';
 
@@ -79,11 +79,11 @@ export class MemoryWal implements Wal {
       if (damage !== undefined) return damage;
       runSteps(files, pendingRepairs);
     }
-    const recovered = recoverWal(files.all(), { segmentBytes: memorySegmentBytes, ...options });
-    if (recovered.type === 'damage') return recovered;
-    runSteps(files, recovered.repairs);
-    const wal = new MemoryWal(files, recovered.tail, options, recovered.spare?.segment);
-    return { type: 'opened', wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
+    const replayed = replayWal(files.all(), { segmentBytes: memorySegmentBytes, ...options });
+    if (replayed.type === 'damage') return replayed;
+    runSteps(files, replayed.repairs);
+    const wal = new MemoryWal(files, replayed.tail, options, replayed.spare?.segment);
+    return { type: 'opened', wal, loaded: replayed.loaded, droppedTornGroup: replayed.droppedTornGroup };
   }
 
   get segment(): number {

@@ -1,5 +1,5 @@
 /**
- * Plans the writes that repair the end of a log after recovery. A *repair journal* makes them atomic: it is a file with
+ * Plans the writes that repair the end of a log after replay. A *repair journal* makes them atomic: it is a file with
  * every byte that they write to pages of synced groups. If a power failure interrupts the repair, the next start
  * replays the journal.
  * Invariants: S1 (acknowledged writes survive power loss), S4 (the last write is repeated, because data read after a
@@ -42,8 +42,8 @@ export interface LastWrite {
   readonly end: number;
 }
 
-/** The end of a log as recovery found it, before any repair. */
-export interface RecoveredEnd {
+/** The end of a log as replay found it, before any repair. */
+export interface ReplayedEnd {
   readonly lastWrite: LastWrite;
   /** Header of the last segment. */
   readonly header: Buffer;
@@ -64,7 +64,7 @@ export const repairJournalName = segmentName(JOURNAL_SEGMENT);
 const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
 
 /** Moves `tail` to where writing continues, and returns the steps that bring the files to that state. */
-export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
+export function planRepairs(tail: WalTail, end: ReplayedEnd): RepairStep[] {
   const { vote, hardState, dirtyEnd } = end;
   const { segment } = tail;
   const lastWrite = planRewrite(end.lastWrite);
@@ -91,7 +91,7 @@ export function lacksFillersOnly({ group }: LastWrite, segment: number, position
   return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
 }
 
-/** Decodes a journal's repairs, to apply before recovery. An incomplete journal means that no repair had begun. */
+/** Decodes a journal's repairs, to apply before replay. An incomplete journal means that no repair had begun. */
 export function decodeRepairJournal(file: Buffer): RepairStep[] {
   if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC)) {
     return [removeJournal];

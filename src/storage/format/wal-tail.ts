@@ -10,7 +10,7 @@
  * 3. Write the group to the new segment.
  *
  * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once
- * that group is synced, older files may be deleted, oldest first. Recovery can therefore tell a trimmed log from one
+ * that group is synced, older files may be deleted, oldest first. Replay can therefore tell a trimmed log from one
  * that lost its first file.
  *
  * A *seal* is an empty final group, and the *spare* is the preallocated next segment.
@@ -46,7 +46,7 @@ export interface SegmentInfo {
   lowestIndex: Index;
 }
 
-/** The state of a `WalTail`, created by `freshTail` or by recovery. */
+/** The state of a `WalTail`, created by `freshTail` or by replay. */
 export interface TailState {
   readonly identity: WalIdentity;
   /** See `SegmentHeader.salt`. */

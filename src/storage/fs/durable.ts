@@ -11,7 +11,7 @@ import { isNotFoundError } from './errors.ts';
 export type StepHook = (step: string) => void;
 
 /** Called before a change to the data directory. Rejects if another process has taken the directory over. */
-export type Guard = () => Promise<void>;
+export type OwnershipCheck = () => Promise<void>;
 
 export type ReadFile = (path: string) => Promise<Buffer>;
 

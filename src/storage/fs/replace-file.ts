@@ -2,27 +2,26 @@
  * Replaces a small file atomically: write, sync, rename, sync the directory. This is safe even if two processes share
  * the directory because locks are unreliable.
  *
- * Each writer creates its own temporary file, removes all others, calls its guard, and renames.
- * The later of two writers either removes the other's temporary file, whose rename then fails, or its guard sees what
- * the other wrote. A process that is suspended at any step therefore never overwrites newer contents unless its guard
- * allows it.
+ * Each writer creates its own temporary file, removes all others, calls `assertOwned`, and renames. The later of two
+ * writers either removes the other's temporary file, whose rename then fails, or its `assertOwned` sees what the other
+ * wrote. A process that is suspended at any step therefore never overwrites newer contents without that check.
  * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected).
  */
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removePath, renamePath, syncDirectory } from '../../platform/files.ts';
-import { type Guard, noHook, type StepHook } from './durable.ts';
+import { noHook, type OwnershipCheck, type StepHook } from './durable.ts';
 import { isNotFoundError } from './errors.ts';
 
 export interface ReplaceOptions {
-  readonly guard?: Guard | undefined;
+  readonly assertOwned?: OwnershipCheck | undefined;
   readonly hook?: StepHook | undefined;
 }
 
 /**
  * A process that has lost the directory may remove the owner's temporary file, so that the owner's rename fails. A
- * writer retries only if it has a guard, which confirms that it is the owner.
+ * writer retries only if it has `assertOwned`, which confirms that it is the owner.
  */
 const attemptsMax = 3;
 
@@ -31,12 +30,12 @@ const attemptsMax = 3;
  * power loss.
  */
 export async function replaceFile(path: string, text: string, options: ReplaceOptions = {}): Promise<void> {
-  const { guard, hook = noHook } = options;
-  for (let retriesLeft = guard === undefined ? 0 : attemptsMax - 1; ; retriesLeft--) {
-    await guard?.();
+  const { assertOwned, hook = noHook } = options;
+  for (let retriesLeft = assertOwned === undefined ? 0 : attemptsMax - 1; ; retriesLeft--) {
+    await assertOwned?.();
     const tempPath = await writeTempFile(path, text, hook);
     await removeOtherTempFiles(path, tempPath);
-    await guard?.();
+    await assertOwned?.();
     hook('rename');
     try {
       await renamePath(tempPath, path);

@@ -1,5 +1,5 @@
 /**
- * Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged
+ * Verifies a segment of an open WAL. Unlike replay at startup, this knows where the log ends, so it detects a damaged
  * last write.
  */
 import { stat } from 'node:fs/promises';

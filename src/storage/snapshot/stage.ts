@@ -25,7 +25,7 @@ import type { DiskBackend } from '../backend/backend.ts';
 import { createBackend } from '../backend/open.ts';
 import type { Identity } from '../datadir/identity.ts';
 import { generationPaths } from '../datadir/paths.ts';
-import { type Guard, makeDirectory, removeTree, type StepHook } from '../fs/durable.ts';
+import { makeDirectory, type OwnershipCheck, removeTree, type StepHook } from '../fs/durable.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { decodeSnapshotMeta } from './meta.ts';
 
@@ -71,7 +71,7 @@ export class SnapshotStage {
   readonly #memberDirectory: string;
   readonly #nextIdentity: () => Identity;
   readonly #hook: StepHook;
-  readonly #guard: Guard;
+  readonly #assertOwned: OwnershipCheck;
   readonly #scheduler: Scheduler;
   #incoming: IncomingSnapshot | undefined;
   #staged: (StagedBackend & Pick<IncomingSnapshot, 'header' | 'directory'>) | undefined;
@@ -83,17 +83,17 @@ export class SnapshotStage {
   #waiters: (() => void)[] = [];
 
   /**
-   * `guard` rejects if another process has taken over the data directory. That process may already be using the next
-   * generation.
+   * `assertOwned` rejects if another process has taken over the data directory. That process may already be using the
+   * next generation.
    */
   constructor(
     memberDirectory: string,
     nextIdentity: () => Identity,
     hook: StepHook,
-    guard: Guard,
+    assertOwned: OwnershipCheck,
     scheduler: Scheduler,
   ) {
-    this.#guard = guard;
+    this.#assertOwned = assertOwned;
     this.#memberDirectory = memberDirectory;
     this.#nextIdentity = nextIdentity;
     this.#hook = hook;
@@ -110,12 +110,12 @@ export class SnapshotStage {
       await this.#dropIncoming();
       const identity = this.#nextIdentity();
       const { directory, backend: backendPath } = generationPaths(this.#memberDirectory, identity.generation);
-      await this.#guard();
+      await this.#assertOwned();
       await removeTree(directory);
       this.#hook('stage directory');
       await makeDirectory(directory);
       const backend = await createBackend(backendPath, identity, this.#scheduler);
-      backend.owner = { ...backend.owner, guard: this.#guard };
+      backend.owner = { ...backend.owner, assertOwned: this.#assertOwned };
       this.#incoming = {
         header,
         directory,
@@ -242,7 +242,7 @@ export class SnapshotStage {
     await incoming.written;
     const ops = new PackedOps([toOpsPart(incoming.buffered)]);
     if (ops.length === 0) return;
-    await this.#guard();
+    await this.#assertOwned();
     incoming.buffered = [];
     incoming.bufferedBytes = 0;
     this.#hook('write stage');
@@ -260,7 +260,7 @@ export class SnapshotStage {
 
   async #closeAndRemove(directory: string, backend: DiskBackend): Promise<void> {
     await backend.close();
-    await this.#guard().then(
+    await this.#assertOwned().then(
       () => removeTree(directory),
       // Another process owns the directory, so the next write will be fatal.
       () => undefined,

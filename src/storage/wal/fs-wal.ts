@@ -31,7 +31,7 @@ import { makeDirectory } from '../fs/durable.ts';
 import { describeReadError, isNoSpace } from '../fs/errors.ts';
 import type { ScrubReader } from '../scrub/reader.ts';
 import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
-import { recoverSegments } from './open.ts';
+import { replaySegments } from './open.ts';
 import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
@@ -46,7 +46,7 @@ const DESCRIPTOR_ATTEMPTS_MAX = 100;
 /** Callbacks to the member that uses the WAL. */
 interface WalOwner {
   /** Called before a file is created or removed. Rejects after a takeover, which fails the log. */
-  guard(): Promise<void>;
+  assertOwned(): Promise<void>;
   onDamage(description: string): void;
   /** Whether a failure to create or remove a segment leaves the log usable. A creation is then retried. */
   shouldRetry(error: Error): boolean;
@@ -103,7 +103,7 @@ export class FsWal implements Wal {
   #failure: Error | undefined;
   /** Serialized work on files other than the current segment; never rejects. */
   #background: Promise<void> = Promise.resolve();
-  #isSpareScheduled = false;
+  #isSpareQueued = false;
   #spaceLow = false;
   #retryTimer: NodeJS.Timeout | undefined;
   #onWriteDone: (() => void) | undefined;
@@ -116,7 +116,7 @@ export class FsWal implements Wal {
     this.#fd = fd;
     this.#spare = spare;
     this.#onSpaceLow = options.onSpaceLow;
-    this.#scheduleSpare();
+    this.#queueSpare();
     this.#deleteDropped();
   }
 
@@ -143,13 +143,13 @@ export class FsWal implements Wal {
     const files = new SegmentFiles(directory, options.calls);
     const expected = { segmentBytes: walSegmentBytes, ...options };
     const { scheduler = new Scheduler(), shouldFence } = options;
-    const recovered = await recoverSegments(files, expected, scheduler, shouldFence).catch(async (error: unknown) => {
+    const replayed = await replaySegments(files, expected, scheduler, shouldFence).catch(async (error: unknown) => {
       await files.closeDirectory();
       throw error;
     });
-    const { tail, loaded, droppedTornGroup } = recovered;
+    const { tail, loaded, droppedTornGroup } = replayed;
     const fd = await files.open(tail.segment);
-    const spare = recovered.spare && { ...recovered.spare, fd: await files.open(recovered.spare.segment) };
+    const spare = replayed.spare && { ...replayed.spare, fd: await files.open(replayed.spare.segment) };
     return { wal: new FsWal(files, tail, fd, spare, options), loaded, droppedTornGroup };
   }
 
@@ -193,7 +193,7 @@ export class FsWal implements Wal {
 
   setOwner(owner: WalOwner): void {
     this.#owner = owner;
-    this.#files.guard = owner.guard;
+    this.#files.assertOwned = owner.assertOwned;
   }
 
   /** Verifies all synced data while writes continue, and reports damage through `WalOwner.onDamage`. */
@@ -251,7 +251,7 @@ export class FsWal implements Wal {
       void this.#files.close(this.#fd);
       this.#fd = this.#spare.fd;
       this.#spare = undefined;
-      this.#scheduleSpare();
+      this.#queueSpare();
     }
     return this.#fd;
   }
@@ -279,12 +279,12 @@ export class FsWal implements Wal {
    * Creates the next segment in the background. Its number is fixed here, because `#tail` may roll over before the work
    * runs.
    */
-  #scheduleSpare(): void {
-    if (this.#spare !== undefined || this.#isSpareScheduled || this.#closed) return;
-    this.#isSpareScheduled = true;
+  #queueSpare(): void {
+    if (this.#spare !== undefined || this.#isSpareQueued || this.#closed) return;
+    this.#isSpareQueued = true;
     const createStep = this.#tail.spare;
     this.#runInBackground(async () => {
-      this.#isSpareScheduled = false;
+      this.#isSpareQueued = false;
       if (this.#spare === undefined && !this.#closed) await this.#createSpare(createStep);
     });
   }
@@ -314,7 +314,7 @@ export class FsWal implements Wal {
       }
       if (this.#closed) return;
       clearTimeout(this.#retryTimer);
-      this.#retryTimer = setTimeout(() => this.#scheduleSpare(), SPARE_RETRY_MS).unref();
+      this.#retryTimer = setTimeout(() => this.#queueSpare(), SPARE_RETRY_MS).unref();
     });
   }
 

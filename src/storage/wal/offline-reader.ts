@@ -13,8 +13,8 @@ import type { Identity } from '../datadir/identity.ts';
 import { readMemberIdentity } from '../datadir/inspect.ts';
 import { findLockHolder } from '../datadir/lock-holder.ts';
 import { type DataPaths, dataPaths, generationPaths } from '../datadir/paths.ts';
-import { type RecoveredLog, WalRecovery } from '../format/wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
+import { type ReplayedLog, WalReplay } from '../format/wal-replay.ts';
 import { parseSegmentName, segmentName, type WalDamage } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { checkWalFormat, WalDamageError } from './open.ts';
@@ -43,7 +43,7 @@ interface Truncation {
   readonly index: Index;
 }
 
-/** Recovery retains this instead of each real entry, so that the log does not accumulate in memory. */
+/** Replay retains this instead of each real entry, so that the log does not accumulate in memory. */
 const placeholder: Entry = { index: 0, term: 0, kind: 'empty', payload: new Uint8Array() };
 
 /** `root` is the member's --data-dir. Throws a `DataDirError` if the WAL is missing or must not be read. */
@@ -108,9 +108,9 @@ function filterEntries(truncations: readonly Truncation[], from: Index, to: Inde
   };
 }
 
-/** Runs recovery on the whole log, and passes each accepted entry to `visit`. */
-async function scan({ directory, identity, names }: WalFiles, visit: EntryVisitor): Promise<RecoveredLog | WalDamage> {
-  const recovery = new WalRecovery({ identity, segmentBytes: walSegmentBytes }, (entry) => {
+/** Runs replay on the whole log, and passes each accepted entry to `visit`. */
+async function scan({ directory, identity, names }: WalFiles, visit: EntryVisitor): Promise<ReplayedLog | WalDamage> {
+  const replay = new WalReplay({ identity, segmentBytes: walSegmentBytes }, (entry) => {
     visit(entry);
     return placeholder;
   });
@@ -125,8 +125,8 @@ async function scan({ directory, identity, names }: WalFiles, visit: EntryVisito
     for (const step of repairs) {
       if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
     }
-    const damage = runToCompletion(recovery.feed(name, bytes));
+    const damage = runToCompletion(replay.feed(name, bytes));
     if (damage !== undefined) return damage;
   }
-  return recovery.finish();
+  return replay.finish();
 }

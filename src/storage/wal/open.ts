@@ -1,5 +1,5 @@
 /**
- * Opens a WAL's files: checks their format, passes each segment to `WalRecovery`, and then applies the repairs that it
+ * Opens a WAL's files: checks their format, passes each segment to `WalReplay`, and then applies the repairs that it
  * plans.
  * Invariants: S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories are
  * rejected), R13 (no participation after data loss), D5 (formats are declared before use).
@@ -11,8 +11,8 @@ import { allocStateMemory } from '../../base/bytes.ts';
 import { unknownFormatMessage } from '../../base/data-format.ts';
 import type { Scheduler } from '../../platform/scheduler.ts';
 import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
-import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
+import { type ReplayedLog, type WalExpectation, WalReplay } from '../format/wal-replay.ts';
 import {
   decodeSegmentFormat,
   parseSegmentName,
@@ -62,13 +62,13 @@ async function readFirstSector(path: string): Promise<Buffer> {
  * Reads, verifies and repairs the segments, or rejects with `WalDamageError`. Well-filled segments stay in memory,
  * because the entries are views of them.
  */
-export async function recoverSegments(
+export async function replaySegments(
   files: SegmentFiles,
   expected: WalExpectation,
   scheduler: Scheduler,
   shouldFence = false,
-): Promise<RecoveredLog> {
-  const recovery = new WalRecovery(expected);
+): Promise<ReplayedLog> {
+  const replay = new WalReplay(expected);
   // Syncs the directory first, so that names created by a crashed process survive power loss.
   await files.syncDirectory();
   const names = await files.list();
@@ -87,12 +87,12 @@ export async function recoverSegments(
   for (const [i, name] of names.entries()) {
     const bytes = await reader.next();
     if (shouldFence && i >= names.length - openSegmentsMax) toFence.push([name, bytes]);
-    const damage = await scheduler.runSteps('background', recovery.feed(name, bytes));
+    const damage = await scheduler.runSteps('background', replay.feed(name, bytes));
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
   }
-  const recovered = recovery.finish();
-  if (recovered.type === 'damage') throw new WalDamageError(files.directory, recovered);
+  const replayed = replay.finish();
+  if (replayed.type === 'damage') throw new WalDamageError(files.directory, replayed);
   for (const [name, bytes] of toFence) await files.fence(name, bytes);
-  for (const step of recovered.repairs) await files.applyRepair(step);
-  return recovered;
+  for (const step of replayed.repairs) await files.applyRepair(step);
+  return replayed;
 }

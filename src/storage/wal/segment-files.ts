@@ -59,7 +59,7 @@ export class SegmentFiles {
    * Rejects if another process has taken over the directory. That process calls `fence`, which makes writes to open
    * descriptors harmless, but not operations on paths.
    */
-  guard: () => Promise<void> = () => Promise.resolve();
+  assertOwned: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
   /** Kept open after the first sync, so that the directory can be synced even if descriptors run out. */
   #directoryFd: number | undefined;
@@ -94,7 +94,7 @@ export class SegmentFiles {
    */
   async create(step: CreateStep, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
     const tempPath = this.path(step.segment) + TEMPORARY_SUFFIX;
-    await this.guard();
+    await this.assertOwned();
     const fd = await promisify(this.#calls.open)(tempPath, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);
     try {
       const written = Buffer.concat([step.header, firstWrite]);
@@ -104,7 +104,7 @@ export class SegmentFiles {
         await this.#writeSyncedAsync(fd, zeros.subarray(0, step.sizeBytes - offset), offset);
       }
       await promisify(this.#calls.fsync)(fd);
-      await this.guard();
+      await this.assertOwned();
       await retryWhileInUse(() => promisify(this.#calls.rename)(tempPath, this.path(step.segment)));
       await this.syncDirectory();
       return fd;
@@ -129,7 +129,7 @@ export class SegmentFiles {
     }
   }
 
-  /** Executes and syncs one of the file operations with which recovery repairs the end of the log. */
+  /** Executes and syncs one of the file operations with which replay repairs the end of the log. */
   async applyRepair(step: RepairStep): Promise<void> {
     if (step.type === 'remove') return this.remove(step.segment);
     const fd = step.type === 'create' ? await this.create(step) : await this.open(step.segment);
@@ -142,7 +142,7 @@ export class SegmentFiles {
 
   /** Removes a segment's file durably. */
   async remove(segment: number): Promise<void> {
-    await this.guard();
+    await this.assertOwned();
     await this.#unlink(this.path(segment));
     await this.syncDirectory();
   }

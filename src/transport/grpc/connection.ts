@@ -41,7 +41,7 @@ export interface GrpcHost {
   readonly deadlines: Deadlines;
   readonly streamLimit: SharedLimit;
   /** Calls `send` at the end of this event loop iteration. A connection requests this at most once until then. */
-  scheduleSend(connection: GrpcConnection): void;
+  requestSend(connection: GrpcConnection): void;
   recordRead(): void;
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
 }
@@ -65,7 +65,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #liveness: LivenessTracker | undefined;
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: Call[] = [];
-  #sendScheduled = false;
+  #isSendRequested = false;
   #isGoingAway = false;
   /** The unused part of a write buffer that the socket references. It counts against the send budget until 'drain'. */
   #pinnedBytes = 0;
@@ -104,7 +104,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       const isComplete = this.#read(chunk);
       if (isComplete && chunk.length >= largeChunkBytesMin && this.options.scheduler.isSpent()) this.#deferReading();
     });
-    this.#socket.on('drain', () => this.scheduleSend());
+    this.#socket.on('drain', () => this.requestSend());
     this.#socket.once(distrustEvent, () => this.goAway());
     this.#socket.resume();
   }
@@ -139,7 +139,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #sendPreface(): void {
     if (!this.#isPrefaceDelayed()) return;
     this.readySinceMs = performance.now();
-    this.scheduleSend();
+    this.requestSend();
   }
 
   goAway(): void {
@@ -219,7 +219,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Writes pending output until the socket buffers `clientSocketBytesMax`. The rest follows on 'drain'. */
   send(writer: FrameWriter): void {
-    this.#sendScheduled = false;
+    this.#isSendRequested = false;
     const socket = this.#socket;
     if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed()) return;
     // The send budget may destroy the socket during the loop.
@@ -272,10 +272,10 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#host.onRequest(this, stream, headers);
   }
 
-  scheduleSend(): void {
-    if (this.#sendScheduled) return;
-    this.#sendScheduled = true;
-    this.#host.scheduleSend(this);
+  requestSend(): void {
+    if (this.#isSendRequested) return;
+    this.#isSendRequested = true;
+    this.#host.requestSend(this);
   }
 
   /** A lingering stream is one whose response has ended while the client is still sending. */

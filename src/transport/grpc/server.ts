@@ -115,7 +115,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
 
   // GrpcHost
 
-  scheduleSend(connection: GrpcConnection): void {
+  requestSend(connection: GrpcConnection): void {
     if (this.#pendingSends.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());
   }
 

@@ -1,12 +1,12 @@
 /**
  * The server side of an HTTP/2 connection (RFC 9113), without I/O: it parses received bytes into requests and
  * serializes responses. It handles frame order, settings, pings and shutdown. A protocol error ends the stream or the
- * connection, as the RFC specifies, and a flood ends the connection (`FloodGuard`).
+ * connection, as the RFC specifies, and a flood ends the connection (`FloodLimiter`).
  */
 
 import type { Account } from '../../base/shared-limit.ts';
 import { ControlFrames } from './control-frames.ts';
-import { FloodGuard } from './flood-guard.ts';
+import { FloodLimiter } from './flood-limiter.ts';
 import { FrameReader, type FrameSink, hasPayload, readUint31, readUint32 } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { checkDependency, HeaderBlocks } from './header-blocks.ts';
@@ -34,7 +34,7 @@ export class Connection implements FrameSink {
   readonly #reader = new FrameReader(this);
   readonly #blocks: HeaderBlocks;
   readonly #control = new ControlFrames();
-  readonly #floodGuard = new FloodGuard();
+  readonly #floodLimiter = new FloodLimiter();
   readonly streams: Streams;
   #settingsReceived = false;
   /** Latest INITIAL_WINDOW_SIZE. One frame may set it thousands of times; streams see only the last value. */
@@ -46,10 +46,10 @@ export class Connection implements FrameSink {
   /** `streamsMax` limits this connection, and `account` is its share of the server-wide stream limit. */
   constructor(host: ConnectionHost, streamsMax: number, account: Account) {
     this.#host = host;
-    this.streams = new Streams(host, streamsMax, account, this.#control, this.#floodGuard);
+    this.streams = new Streams(host, streamsMax, account, this.#control, this.#floodLimiter);
     this.#blocks = new HeaderBlocks(this.streams);
     this.#control.queuePreface(streamsMax);
-    host.scheduleSend();
+    host.requestSend();
   }
 
   get ended(): boolean {
@@ -62,7 +62,7 @@ export class Connection implements FrameSink {
    */
   read(chunk: Uint8Array, nowMs: number, workMax?: number): number {
     if (this.ended) return chunk.length;
-    this.#floodGuard.tick(nowMs);
+    this.#floodLimiter.tick(nowMs);
     let consumed = chunk.length;
     try {
       consumed = this.#reader.push(chunk, workMax);
@@ -80,14 +80,14 @@ export class Connection implements FrameSink {
     if (this.ended) return false;
     const before = out.length;
     const more = this.streams.queue.write(out);
-    if (out.length > before) this.#floodGuard.recordProgress();
+    if (out.length > before) this.#floodLimiter.recordProgress();
     return more;
   }
 
   ping(): void {
     this.isPingOutstanding = true;
     this.#control.queuePing(flags.none, keepalivePayload);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   /** Starts a graceful shutdown with two GOAWAY frames (§6.8), so that open and in-flight requests still complete. */
@@ -96,7 +96,7 @@ export class Connection implements FrameSink {
     this.#shuttingDown = true;
     this.#control.queueGoAway(int31Max, errorCodes.noError);
     this.#control.queuePing(flags.none, shutdownPayload);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   /** Ends the connection at once with a GOAWAY, and discards all other pending frames. */
@@ -105,7 +105,7 @@ export class Connection implements FrameSink {
     this.streams.abort();
     this.#control.clear();
     this.#control.queueGoAway(this.streams.lastProcessedId, code);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   // FrameSink
@@ -154,7 +154,7 @@ export class Connection implements FrameSink {
   }
 
   #onWindowUpdate(id: number, increment: number): void {
-    this.#floodGuard.countIdleFrame();
+    this.#floodLimiter.countIdleFrame();
     if (id !== 0) this.streams.onWindowUpdate(id, increment);
     else if (increment === 0) throw protocolError('zero window increment');
     else this.streams.increaseSendWindow(increment);
@@ -165,10 +165,10 @@ export class Connection implements FrameSink {
     const ack = (frameFlags & flags.ack) !== 0;
     if ((to - from) % 6 !== 0 || (ack && to > from)) throw frameSizeError();
     if (ack) {
-      this.#floodGuard.countIdleFrame();
+      this.#floodLimiter.countIdleFrame();
       return;
     }
-    this.#floodGuard.countSettings();
+    this.#floodLimiter.countSettings();
     for (let offset = from; offset < to; offset += 6) {
       this.#applySetting(
         ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number),
@@ -177,7 +177,7 @@ export class Connection implements FrameSink {
     }
     this.streams.setInitialWindowSize(this.#initialWindowSize);
     this.#control.queueSettingsAck();
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   #applySetting(id: number, value: number): void {
@@ -200,10 +200,10 @@ export class Connection implements FrameSink {
   #onPing(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
     if (id !== 0) throw protocolError('PING on a stream');
     if (to - from !== 8) throw frameSizeError();
-    this.#floodGuard.countIdleFrame();
+    this.#floodLimiter.countIdleFrame();
     if ((frameFlags & flags.ack) === 0) {
       this.#control.queuePing(flags.ack, bytes, from);
-      this.#host.scheduleSend();
+      this.#host.requestSend();
     } else if (!hasPayload(bytes, from, shutdownPayload)) this.isPingOutstanding = false;
     else if (this.#shuttingDown && this.streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
   }
@@ -212,12 +212,12 @@ export class Connection implements FrameSink {
   #sendFinalGoAway(): void {
     this.streams.stopAccepting();
     this.#control.queueGoAway(this.streams.lastProcessedId, errorCodes.noError);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   /** PRIORITY, GOAWAY and unknown frames are checked and ignored. */
   #onOther(type: number, id: number, bytes: Uint8Array, from: number, length: number): void {
-    this.#floodGuard.countIdleFrame();
+    this.#floodLimiter.countIdleFrame();
     if (type === frameTypes.priority) {
       if (id === 0) throw protocolError('PRIORITY on stream 0');
       // The RFC makes this a stream error, but an idle or closed stream cannot be reset.

@@ -1,5 +1,5 @@
 /**
- * Schedules the output of a connection's streams round-robin, a few frames each. When the connection window reopens,
+ * Writes the output of a connection's streams round-robin, a few frames each. When the connection window reopens,
  * streams with the least to send go first, so that small responses do not wait behind large ones. Now and then,
  * the stream that has waited longest goes first instead.
  */

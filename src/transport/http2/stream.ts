@@ -28,7 +28,7 @@ export interface StreamOwner {
   /** Send window that all streams share. */
   sendWindow: number;
   /** Queues the stream if it has something to send. */
-  schedule(stream: Stream): void;
+  enqueue(stream: Stream): void;
   /**
    * Sends the first `bytes` of `view`, bypassing the send queue. Returns false if messages are queued or the connection
    * window is too small.
@@ -157,7 +157,7 @@ export class Stream {
     const bytes = message.length + prefix;
     this.unsentBytes += bytes;
     this.#owner.addBuffered(bytes + waitingMessageBytes);
-    if (!this.queued) this.#owner.schedule(this);
+    if (!this.queued) this.#owner.enqueue(this);
   }
 
   /** Ends the response after all queued messages. */
@@ -165,7 +165,7 @@ export class Stream {
     if (this.closed || this.ending) return;
     this.#status = status;
     this.#owner.addBuffered(status.text.length);
-    if (!this.queued) this.#owner.schedule(this);
+    if (!this.queued) this.#owner.enqueue(this);
   }
 
   /** Responds with only an HTTP status. Ignored after a message. */
@@ -180,13 +180,13 @@ export class Stream {
     if (this.closed || this.ending) return;
     this.#http ??= { headerBlocks: [], complete: false };
     this.#http.headerBlocks.push({ status, fields });
-    this.#owner.schedule(this);
+    this.#owner.enqueue(this);
   }
 
   endBody(): void {
     if (this.closed || this.#http === undefined) return;
     this.#http.complete = true;
-    this.#owner.schedule(this);
+    this.#owner.enqueue(this);
   }
 
   /** Aborts the response with RST_STREAM. */

@@ -11,7 +11,7 @@ import {
 } from '../../base/limits.ts';
 import type { Account } from '../../base/shared-limit.ts';
 import type { ControlFrames } from './control-frames.ts';
-import type { FloodGuard } from './flood-guard.ts';
+import type { FloodLimiter } from './flood-limiter.ts';
 import {
   ConnectionError,
   errorCodes,
@@ -30,7 +30,7 @@ export interface ConnectionHost {
   /** A request has arrived. The host must set the stream's handler or respond. */
   onRequest(stream: Stream, headers: RequestHeaders): void;
   /** There is something to send. */
-  scheduleSend(): void;
+  requestSend(): void;
   /** A response has ended before its request. The host must call `resetLingering` shortly afterwards. */
   onLingering(): void;
   /** The last stream has ended. */
@@ -43,7 +43,7 @@ export class Streams implements StreamOwner {
   /** The client's share of the server-wide stream limit. */
   readonly #account: Account;
   readonly #control: ControlFrames;
-  readonly #floodGuard: FloodGuard;
+  readonly #floodLimiter: FloodLimiter;
   readonly #open = new AscendingMap<Stream>();
   readonly queue = new SendQueue();
   /** The connection has stopped reading. Only its queue of control frames is still sent. */
@@ -69,12 +69,12 @@ export class Streams implements StreamOwner {
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;
 
-  constructor(host: ConnectionHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
+  constructor(host: ConnectionHost, max: number, account: Account, control: ControlFrames, floodLimiter: FloodLimiter) {
     this.#host = host;
     this.#streamsMax = max;
     this.#account = account;
     this.#control = control;
-    this.#floodGuard = floodGuard;
+    this.#floodLimiter = floodLimiter;
   }
 
   get count(): number {
@@ -96,7 +96,7 @@ export class Streams implements StreamOwner {
     }
     // These are the trailers of a stream that the server has reset.
     else {
-      this.#floodGuard.countIdleFrame();
+      this.#floodLimiter.countIdleFrame();
     }
   }
 
@@ -110,12 +110,12 @@ export class Streams implements StreamOwner {
     this.#refillWindow();
     const endStream = (frameFlags & flags.endStream) !== 0;
     const body = length - padding;
-    if (body === 0 && !endStream) this.#floodGuard.countIdleFrame();
+    if (body === 0 && !endStream) this.#floodLimiter.countIdleFrame();
     const stream = this.#open.get(id);
     if (stream === undefined) {
       this.#checkNotIdle(id);
       if (id > this.#highestResetId) this.#reject(id, errorCodes.streamClosed);
-      else this.#floodGuard.countIdleFrame();
+      else this.#floodLimiter.countIdleFrame();
       return;
     }
     stream.receiveWindow -= length;
@@ -129,7 +129,7 @@ export class Streams implements StreamOwner {
     }
     if (padding > 0) stream.consume(padding);
     if (body > 0) {
-      this.#floodGuard.recordProgress();
+      this.#floodLimiter.recordProgress();
       const start = padded ? from + 1 : from;
       if (stream.handler === undefined || stream.localEnded) stream.consume(body);
       else stream.handler.onData(chunk, start, start + body);
@@ -141,10 +141,10 @@ export class Streams implements StreamOwner {
     this.#checkNotIdle(id);
     const stream = this.#open.get(id);
     if (stream === undefined) {
-      this.#floodGuard.countIdleFrame();
+      this.#floodLimiter.countIdleFrame();
       return;
     }
-    if (!stream.headersSent) this.#floodGuard.countRapidReset();
+    if (!stream.headersSent) this.#floodLimiter.countRapidReset();
     this.#remove(stream, 'aborted');
   }
 
@@ -156,7 +156,7 @@ export class Streams implements StreamOwner {
     else if (stream.sendWindow + increment > int31Max) this.#onStreamError(stream, errorCodes.flowControl);
     else {
       stream.sendWindow += increment;
-      this.schedule(stream);
+      this.enqueue(stream);
     }
   }
 
@@ -164,7 +164,7 @@ export class Streams implements StreamOwner {
   increaseSendWindow(increment: number): void {
     if (this.sendWindow + increment > int31Max) throw new ConnectionError(errorCodes.flowControl, 'window overflow');
     this.sendWindow += increment;
-    if (this.queue.unblock()) this.#host.scheduleSend();
+    if (this.queue.unblock()) this.#host.requestSend();
   }
 
   /** Applies INITIAL_WINDOW_SIZE. Open streams' windows change by the difference. */
@@ -177,7 +177,7 @@ export class Streams implements StreamOwner {
         throw new ConnectionError(errorCodes.flowControl, 'window overflow');
       }
       stream.sendWindow += increment;
-      this.schedule(stream);
+      this.enqueue(stream);
     }
   }
 
@@ -191,7 +191,7 @@ export class Streams implements StreamOwner {
     this.#isThrottled = isThrottled;
     const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
     this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
     // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a
     // refill.
     for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
@@ -220,10 +220,10 @@ export class Streams implements StreamOwner {
 
   // StreamOwner
 
-  schedule(stream: Stream): void {
+  enqueue(stream: Stream): void {
     if (stream.queued || !stream.sendable) return;
     this.queue.add(stream);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   trySend(stream: Stream, view: DataView, bytes: number): boolean {
@@ -233,7 +233,7 @@ export class Streams implements StreamOwner {
       return false;
     }
     this.sendWindow -= bytes;
-    this.#host.scheduleSend();
+    this.#host.requestSend();
     return true;
   }
 
@@ -253,7 +253,7 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /** A reset that the server initiates. `FloodGuard` must not count it: only `Connection.read` catches its errors. */
+  /** A reset that the server initiates. `FloodLimiter` must not count it: only `Connection.read` catches its errors. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, 'aborted');
     this.#sendReset(stream.id, code);
@@ -289,14 +289,14 @@ export class Streams implements StreamOwner {
 
   /** Responds to a frame of the client with a reset. Throws a `ConnectionError` if the client causes too many. */
   #reject(id: number, code: number): void {
-    this.#floodGuard.countIdleFrame();
+    this.#floodLimiter.countIdleFrame();
     this.#sendReset(id, code);
   }
 
   #sendReset(id: number, code: number): void {
     this.#highestResetId = Math.max(this.#highestResetId, id);
     this.#control.queueReset(id, code);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 
   #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
@@ -330,7 +330,7 @@ export class Streams implements StreamOwner {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;
     if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
     this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
     this.#receiveWindow = connectionWindowBytes;
   }
 
@@ -350,7 +350,7 @@ export class Streams implements StreamOwner {
     const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
     if (increment < fullBytes / 2) return;
     this.#control.queueWindowUpdate(stream.id, increment);
-    this.#host.scheduleSend();
+    this.#host.requestSend();
     stream.receiveWindow += increment;
   }
 
@@ -375,7 +375,7 @@ export class Streams implements StreamOwner {
     this.#host.onIdle();
     if (this.ended || this.acceptedIdMax === int31Max) return;
     this.ended = true;
-    this.#host.scheduleSend();
+    this.#host.requestSend();
   }
 }
 

@@ -20,7 +20,7 @@ import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import type { MemberId } from '../../core/raft/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
-import { writeProbeResponse } from './bootstrap-probe.ts';
+import { writeBootQueryResponse } from './boot-query.ts';
 import { Channel } from './channel.ts';
 import { createHello, type PeerContext, recordBoot } from './dial.ts';
 import { Duplicates } from './handshake/duplicates.ts';
@@ -54,7 +54,7 @@ export interface AcceptorOptions {
   readonly onDialed?: ((url: string) => void) | undefined;
   /** Encodes this member's status for another member that requests it; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
-  /** Whether this member has never started, so that it can respond to probes before it has read its directory. */
+  /** Whether this member has never started, so that it can answer boot queries before it has read its directory. */
   readonly isNew: boolean;
   readonly snapshots: SnapshotReceiver;
   readonly events: MessageEvents;
@@ -212,7 +212,7 @@ export class Acceptor {
     const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
     if (mayDialBack) this.#options.onDialed?.(hello.url);
     const rejection =
-      checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
+      checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkBootQuery(hello);
     if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onHandshakeFailed(hello);
     if (rejection?.reason === 'busy') return this.#rejectSecondProcess(channel, hello, rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
@@ -221,7 +221,7 @@ export class Acceptor {
     // because two members that have just started would each wait to confirm the other.
     this.#sendHello(channel, hello);
     // A bootstrap probe comes from a member without data, which has no secret yet.
-    if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
+    if (hello.purpose === 'ask') return this.#serveBootQuery(channel, hello.member);
 
     // 4. Check the dialer's secret. If it has rejected our hello instead, it closes the connection without a reason.
     const authFailure = await authenticateDialer(channel, hello.member, this.#context);
@@ -296,7 +296,7 @@ export class Acceptor {
    * A probe asks whether we have seen the dialer before. Until the local data is loaded we would always say no, and so
    * could admit a member that has lost its data (S6).
    */
-  #checkProbe(hello: Hello): Rejection | undefined {
+  #checkBootQuery(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#context.local;
     if (hello.purpose !== 'ask' || boot > 0 || this.#options.isNew) return undefined;
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
@@ -419,9 +419,9 @@ export class Acceptor {
 
   // ── connections with one request and one response ──
 
-  #serveProbe(channel: Channel, member: MemberId): void {
+  #serveBootQuery(channel: Channel, member: MemberId): void {
     const response = { knownBoot: this.#context.local.highestBoot(member) };
-    this.#respond(channel, 'askAnswer', (writer) => writeProbeResponse(writer, response));
+    this.#respond(channel, 'askAnswer', (writer) => writeBootQueryResponse(writer, response));
   }
 
   async #serveStatus(channel: Channel): Promise<void> {
@@ -487,7 +487,7 @@ function readMessage(frame: Frame, from: MemberId, to: MemberId): PeerMessage | 
   return decoded.message;
 }
 
-/** Proves this member's secret to a dialer (S9). Returns undefined for a probe, and before the start. */
+/** Proves this member's secret to a dialer (S9). Returns undefined for a boot query, and before the start. */
 function proveIdentity(hello: Hello, { local, secrets }: PeerContext, reason?: RejectionReason): string | undefined {
   const secret = secrets()?.known.get(local.self);
   return secret === undefined || hello.challenge === undefined ? undefined : computeProof(secret, hello, reason);

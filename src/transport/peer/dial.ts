@@ -32,7 +32,7 @@ export interface KnownBoots {
 export interface PeerContext extends DialOptions {
   readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
-  /** Undefined before `Peers.start`, when only probes are sent and answered. */
+  /** Undefined before `Peers.start`, when only boot queries are sent and answered. */
   secrets(): PeerSecrets | undefined;
   /** See `Acceptor.claimedUrls`. */
   claimedUrls(member: MemberId): readonly string[];
@@ -172,7 +172,7 @@ async function completeHandshake(
   const invalid = checkAcceptor(remoteHello, localHello, context.local);
   if (invalid !== undefined) return rejected('us', invalid);
   if (localHello.purpose !== 'ask') {
-    assert(secrets !== undefined, 'S9: only a probe may be sent without a secret');
+    assert(secrets !== undefined, 'S9: only a boot query may be sent without a secret');
     const authFailure = checkProof(localHello, remoteHello, secrets);
     if (authFailure !== undefined) return rejected('us', authFailure);
     await events.onAuthenticated?.();

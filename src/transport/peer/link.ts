@@ -60,7 +60,7 @@ export class Link {
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
   #channel: Channel | undefined;
-  #isFlushScheduled = false;
+  #isFlushPending = false;
   /** Set during the last round trip of a move, when messages wait for the new connection. */
   #isPaused = false;
   /** Drain events in this event loop iteration. */
@@ -119,13 +119,13 @@ export class Link {
       this.#droppedMessages++;
       return;
     }
-    if (this.#isFlushScheduled || this.#channel === undefined) return;
-    this.#isFlushScheduled = true;
+    if (this.#isFlushPending || this.#channel === undefined) return;
+    this.#isFlushPending = true;
     void resolved.then(this.#flushQueued);
   }
 
   readonly #flushQueued = (): void => {
-    this.#isFlushScheduled = false;
+    this.#isFlushPending = false;
     this.#flush();
   };
 

@@ -20,7 +20,7 @@ import type { RecordOrPack } from '../../core/store/backend.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
-import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
+import { queryUntilDecided, type StartDecision } from './boot-query.ts';
 import { type DialRejection, dial, type KnownBoots, type PeerContext } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
 import { type Hello, localPeerInfo } from './handshake/hello.ts';
@@ -91,8 +91,8 @@ export class Peers implements PeersPort {
   readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
   readonly #links = new Map<MemberId, Link>();
-  /** The members to which `askIfOutdated` has a probe in flight. */
-  readonly #probing = new Set<MemberId>();
+  /** The members to which `askIfOutdated` has a boot query in flight. */
+  readonly #queriedMembers = new Set<MemberId>();
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
   readonly #resolver: Resolver;
@@ -178,9 +178,9 @@ export class Peers implements PeersPort {
    * Decides whether a member with an empty data directory may start. Never resolves to `wait`; resolves to undefined if
    * `close` comes first.
    */
-  probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#context.local.boot === 0, 'S6: a member must probe before its first start');
-    return probeUntilDecided(this.#context, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
+  decideFirstStart(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
+    assert(this.#context.local.boot === 0, 'S6: a member must query its peers before its first start');
+    return queryUntilDecided(this.#context, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Sends an inquiry to the process at `url`. `signal` aborts it, and so does `close` by default. Never rejects. */
@@ -255,11 +255,11 @@ export class Peers implements PeersPort {
 
   /** Reports a fatal rejection if that member knows this one to be removed or stale. A probe records nothing. */
   async askIfOutdated(member: MemberId, url: string): Promise<void> {
-    if (this.#probing.has(member)) return;
-    this.#probing.add(member);
+    if (this.#queriedMembers.has(member)) return;
+    this.#queriedMembers.add(member);
     const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
     const result = await dial(this.#context, peer, 'ask', this.#stop.signal);
-    this.#probing.delete(member);
+    this.#queriedMembers.delete(member);
     if (result.type === 'open') result.channel.destroy('not outdated');
     else if (result.type === 'rejected' && isFatal(result.rejection.reason, this.#context.local.boot)) {
       this.#onDialRejected(member, result);

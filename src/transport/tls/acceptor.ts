@@ -141,7 +141,7 @@ export class TlsAcceptor {
       callback(why);
     });
     secure.once('secureConnect', () => {
-      const reason = this.#policy.admit(secure, 'server');
+      const reason = this.#policy.accept(secure, 'server');
       callback(reason === undefined ? secure : `TLS: certificate of ${host} rejected: ${reason}`);
     });
   }
@@ -202,7 +202,7 @@ export class TlsAcceptor {
       this.#reject(secure, 'the connection is closed');
       return;
     }
-    const reason = this.#policy.admit(secure, 'client');
+    const reason = this.#policy.accept(secure, 'client');
     if (reason === undefined) {
       callback(secure);
       return;

@@ -1,4 +1,4 @@
-/** Decides whether the other end's TLS certificate is admitted, and closes connections when that changes. */
+/** Decides whether the other end's TLS certificate is accepted, and closes connections when that changes. */
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
@@ -28,8 +28,8 @@ export class CertificatePolicy {
     this.#hasAllowList = settings.hostsAllowed.length + settings.namesAllowed.length > 0;
   }
 
-  /** Admits the other end in `role`, or returns why not. That end may read the reason, so it omits allowed names. */
-  admit(socket: TLSSocket, role: Role): string | undefined {
+  /** Accepts the other end in `role`, or returns why not. That end may read the reason, so it omits allowed names. */
+  accept(socket: TLSSocket, role: Role): string | undefined {
     const { requiresClientCert, crlFile, namesAllowed } = this.#settings;
     if (!requiresClientCert) return undefined;
     // Node reports a resumed session as authorized even without a certificate.
@@ -68,7 +68,7 @@ export class CertificatePolicy {
     return undefined;
   }
 
-  /** Whether an admitted incoming connection may act as the member whose peer URLs have these hosts. */
+  /** Whether an accepted incoming connection may act as the member whose peer URLs have these hosts. */
   identifiesMember(socket: TLSSocket, hosts: readonly string[]): boolean {
     if (!this.#settings.verifiesMemberHosts) return true;
     const certificate = socket.getPeerX509Certificate();
@@ -78,7 +78,7 @@ export class CertificatePolicy {
       matchesHost(certificate, host) || (isIP(host) === 0 && certificate.checkHost(host) !== undefined);
     if (hosts.some(matches)) return true;
     // etcd also accepts a certificate that names no host, or the address that the connection comes from. That would
-    // admit client certificates of the same CA, so this rule applies only if an allow list excludes those.
+    // accept client certificates of the same CA, so this rule applies only if an allow list excludes those.
     if (!this.#hasAllowList) return false;
     return certificateHosts(certificate).length === 0 || matchesHost(certificate, socket.remoteAddress ?? '');
   }

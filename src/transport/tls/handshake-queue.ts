@@ -32,11 +32,11 @@ export class HandshakeQueue {
     const queue = this.#byAddress.get(address) ?? { activeCount: 0, waiting: [] };
     this.#byAddress.set(address, queue);
     queue.waiting.push({ socket, begin });
-    this.#admit(address, queue);
+    this.#startWaiting(address, queue);
   }
 
-  /** Admits waiting handshakes up to the per-address limit. */
-  #admit(address: string, queue: AddressQueue): void {
+  /** Starts waiting handshakes up to the per-address limit. */
+  #startWaiting(address: string, queue: AddressQueue): void {
     while (queue.activeCount < perAddressMax) {
       const next = queue.waiting.shift();
       if (next === undefined) break;
@@ -45,7 +45,7 @@ export class HandshakeQueue {
       const done = (): void => {
         socket.off('close', done);
         queue.activeCount--;
-        this.#admit(address, queue);
+        this.#startWaiting(address, queue);
       };
       socket.once('close', done);
       queue.activeCount++;

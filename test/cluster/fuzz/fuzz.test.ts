@@ -16,7 +16,7 @@ import { declaredMethods, methodTypes } from '../../../src/server/api/wire/codec
 import { errorText } from '../../../src/server/api/wire/errors.ts';
 import { dataPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
 import { PeerSecretsFile } from '../../../src/storage/datadir/peer-secrets.ts';
-import { readProbeResponse } from '../../../src/transport/peer/bootstrap-probe.ts';
+import { readBootQueryResponse } from '../../../src/transport/peer/boot-query.ts';
 import { type Hello, localPeerInfo, readHello, writeHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { readRejection } from '../../../src/transport/peer/handshake/rejection.ts';
 import { writeSecrets } from '../../../src/transport/peer/handshake/secrets.ts';
@@ -233,7 +233,7 @@ test(`${inProcess} messages and frames, in process`, { timeout: limitMs }, () =>
   const readers: readonly ((bytes: Buffer) => unknown)[] = [
     (bytes) => readHello(bytes),
     (bytes) => readRejection(bytes),
-    (bytes) => readProbeResponse(bytes),
+    (bytes) => readBootQueryResponse(bytes),
     (bytes) => readSnapshotHeader(bytes),
     (bytes) => readSnapshotRecords(bytes, false),
     (bytes) => readSnapshotEnd(bytes),

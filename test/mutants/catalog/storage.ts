@@ -48,7 +48,7 @@ export const storageMutants: readonly Mutant[] = [
     what: 'a corrupt group in the middle of the WAL is treated as its end',
     edits: [
       edit(
-        'src/storage/format/wal-recovery.ts',
+        'src/storage/format/wal-replay.ts',
         'if (trailing.laterGroup !== undefined) {',
         'if (trailing.laterGroup !== undefined && trailing.dirtyEnd < 0) {',
       ),

@@ -20,7 +20,7 @@ export const walMutants: readonly Mutant[] = [
   },
   {
     id: 'M49',
-    what: 'recovery overwrites the last WAL pages without saving their contents',
+    what: 'replay overwrites the last WAL pages without saving their contents',
     edits: [
       edit(
         'src/storage/format/wal-repair.ts',

@@ -7,8 +7,8 @@ import type { Prng } from '../../../src/base/prng.ts';
 import type { Entry } from '../../../src/core/raft/entry.ts';
 import type { MemoryFiles } from '../../../src/storage/format/memory-files.ts';
 import { decodeEntries, decodeGroupHeader } from '../../../src/storage/format/wal-group.ts';
-import { recoverWal, type WalExpectation } from '../../../src/storage/format/wal-recovery.ts';
 import { decodeRepairJournal, type RepairStep, repairJournalName } from '../../../src/storage/format/wal-repair.ts';
+import { replayWal, type WalExpectation } from '../../../src/storage/format/wal-replay.ts';
 import { SECTOR_BYTES, segmentKey, segmentName } from '../../../src/storage/format/wal-segment.ts';
 import type { SimDisks } from '../cluster/disks.ts';
 
@@ -108,7 +108,7 @@ export function crashDuringRepair(files: MemoryFiles, expected: WalExpectation, 
     ? decodeRepairJournal(files.bytes(repairJournalName))
     : [];
   if (runSteps(pendingRepairs)) {
-    const recovered = recoverWal(files.all(), expected);
+    const recovered = replayWal(files.all(), expected);
     if (recovered.type === 'log') runSteps(recovered.repairs);
   }
   files.crash(prng);

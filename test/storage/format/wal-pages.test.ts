@@ -1,6 +1,6 @@
 /**
  * A power failure may destroy every 4 KiB page that the write in flight touches. That must never lose synced data, even
- * in a log from an older release, or if recovery is interrupted too.
+ * in a log from an older release, or if replay is interrupted too.
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
@@ -85,7 +85,7 @@ describe('WAL pages', () => {
     expect(taken.size).toBeGreaterThan(200);
   });
 
-  it(`lose no acknowledged write if recovery is interrupted at any step, on ${seeds} seeds`, {
+  it(`lose no acknowledged write if replay is interrupted at any step, on ${seeds} seeds`, {
     tags: ['slow'],
   }, () => {
     for (let seed = 1; seed <= seeds; seed++) {

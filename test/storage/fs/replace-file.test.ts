@@ -45,10 +45,10 @@ test('only one of two concurrent replacements succeeds', async () => {
   const outcomes = await collectOutcomes(async (step) => {
     const path = join(await scratchDirectory(), 'FILE');
     await replaceFile(path, 'old');
-    const guard = async (): Promise<void> => {
+    const assertOwned = async (): Promise<void> => {
       if ((await readFile(path, 'latin1')) !== 'old') throw new Error('changed');
     };
-    const write = (text: string) => () => replaceFile(path, text, { guard });
+    const write = (text: string) => () => replaceFile(path, text, { assertOwned });
     const outcome = await suspendAt(step, 'FILE', write('first'), write('second'));
     expect(await readFile(path, 'latin1')).toBe(outcome === undefined ? 'first' : 'second');
     return outcome;
@@ -62,12 +62,12 @@ test('the owner retries if another process removes its temporary file', async ()
     const path = join(directory, 'FILE');
     await writeFile(`${path}.new`, 'of an older release');
     let checks = 0;
-    const guard = (): Promise<void> => (checks++ === 0 ? Promise.resolve() : Promise.reject(new Error('taken')));
-    const loser = () => expect(replaceFile(path, 'loser', { guard })).rejects.toThrow('taken');
+    const assertOwned = (): Promise<void> => (checks++ === 0 ? Promise.resolve() : Promise.reject(new Error('taken')));
+    const loser = () => expect(replaceFile(path, 'loser', { assertOwned })).rejects.toThrow('taken');
     const outcome = await suspendAt(
       step,
       'FILE',
-      () => replaceFile(path, 'owner', { guard: () => Promise.resolve() }),
+      () => replaceFile(path, 'owner', { assertOwned: () => Promise.resolve() }),
       loser,
     );
     expect(await readFile(path, 'latin1')).toBe('owner');

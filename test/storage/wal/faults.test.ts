@@ -8,7 +8,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import type { WriteGroup } from '../../../src/core/raft/entry.ts';
 import { decodeGroupHeader } from '../../../src/storage/format/wal-group.ts';
-import { recoverWal } from '../../../src/storage/format/wal-recovery.ts';
+import { replayWal } from '../../../src/storage/format/wal-replay.ts';
 import {
   findDataEnd,
   PAGE_BYTES,
@@ -380,20 +380,20 @@ describe('every byte of a small log flipped, one at a time', { tags: ['slow'] },
         if (offset >= used && offset % 64 !== 0) continue;
         const mask = 1 << prng.below(8);
         file.bytes[offset] = (file.bytes[offset] ?? 0) ^ mask;
-        const recovered = recoverWal(files, { identity, segmentBytes });
+        const replayed = replayWal(files, { identity, segmentBytes });
         file.bytes[offset] = (file.bytes[offset] ?? 0) ^ mask;
-        if (recovered.type === 'damage') {
+        if (replayed.type === 'damage') {
           // The file named is the one that was hit, or its neighbour where the contradiction showed.
-          expect(Math.abs(Number.parseInt(recovered.file, 10) - number - 1)).toBeLessThanOrEqual(1);
+          expect(Math.abs(Number.parseInt(replayed.file, 10) - number - 1)).toBeLessThanOrEqual(1);
           counts.rejected += 1;
           continue;
         }
-        const text = LogModel.of(recovered.loaded).text();
+        const text = LogModel.of(replayed.loaded).text();
         if (text === whole) counts.whole += 1;
-        else if (text === shorter && recovered.droppedTornGroup) counts.shorter += 1;
+        else if (text === shorter && replayed.droppedTornGroup) counts.shorter += 1;
         else throw new Error(`a flip of ${mask} at ${file.name}:${offset} gave a log that never was:\n${text}`);
         // One flipped byte never costs a vote: two copies, in two sectors (R6).
-        expect(recovered.loaded.hardState.vote).toBe(2n);
+        expect(replayed.loaded.hardState.vote).toBe(2n);
       }
     }
     // All three cases occur: unused bytes, the last group, and everything else.
@@ -423,8 +423,8 @@ describe('every byte of a small log flipped, one at a time', { tags: ['slow'] },
         const from = sector(source);
         source.bytes.copy(target.bytes, offset, from, from + SECTOR_BYTES);
       }
-      const recovered = recoverWal(files, { identity, segmentBytes });
-      if (recovered.type === 'log') expect(allowed, `round ${round}`).toContain(LogModel.of(recovered.loaded).text());
+      const replayed = replayWal(files, { identity, segmentBytes });
+      if (replayed.type === 'log') expect(allowed, `round ${round}`).toContain(LogModel.of(replayed.loaded).text());
       before.copy(target.bytes, offset);
     }
   });

@@ -52,7 +52,7 @@ test('stops writing when the send budget destroys its socket', () => {
   const host = {
     options: { streamsPerConnectionMax: 10 },
     streamLimit: new SharedLimit(100),
-    scheduleSend() {},
+    requestSend() {},
     recordRead: () => true,
     onRequest: (_: unknown, stream: Stream) => streams.push(stream),
   } as unknown as GrpcHost;

@@ -129,7 +129,7 @@ export class Http2Client implements ConnectionHost {
     stream.handler = call;
     this.onCall(call);
   }
-  scheduleSend(): void {
+  requestSend(): void {
     this.sendRequests++;
   }
   onLingering(): void {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
 import { ControlFrames } from '../../../src/transport/http2/control-frames.ts';
-import { FloodGuard } from '../../../src/transport/http2/flood-guard.ts';
+import { FloodLimiter } from '../../../src/transport/http2/flood-limiter.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import { HeaderField } from '../../../src/transport/http2/hpack/header-field.ts';
 import { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
@@ -20,12 +20,12 @@ function connection(): { readonly streams: Streams; respond(id: number, bytes: n
     onRequest: (stream: Stream) => {
       last = stream;
     },
-    scheduleSend() {},
+    requestSend() {},
     onLingering() {},
     onIdle() {},
   };
   const account = new SharedLimit(1_000).account('one');
-  const streams = new Streams(host, 100, account, new ControlFrames(), new FloodGuard());
+  const streams = new Streams(host, 100, account, new ControlFrames(), new FloodLimiter());
   const out = new FrameWriter(1024 * 1024);
   return {
     streams,

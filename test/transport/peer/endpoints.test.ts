@@ -46,8 +46,8 @@ test('a lookup slower than the connect timeout still leads to a connection', asy
   const dns = new FakeDns();
   dns.gate = () => wait(350);
   const { a, b } = await pairByName(dns, { timings: short, fresh: true });
-  // New members probe each other first.
-  const decisions = await Promise.all([a.peers.probe(() => {}), b.peers.probe(() => {})]);
+  // New members query each other first.
+  const decisions = await Promise.all([a.peers.decideFirstStart(() => {}), b.peers.decideFirstStart(() => {})]);
   expect(decisions.map((decision) => decision?.type)).toEqual(['proceed', 'proceed']);
   a.peers.start(1);
   b.peers.start(1);

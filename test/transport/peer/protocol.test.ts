@@ -92,7 +92,7 @@ test('unknown trailing hello fields are ignored', async () => {
   const { b } = await startPair();
   const body = encodeHello({ purpose: 'ask', boot: 0 }).subarray(9);
   const longer = encodeFrame('hello', (to) => to.raw(Buffer.concat([body, Buffer.from('a later field')])));
-  const probe = new RawPeer(b.port).send(longer);
-  await probe.whenResponded();
-  expect(probe.frames.map(({ type }) => type)).toEqual(['hello', 'askAnswer']);
+  const query = new RawPeer(b.port).send(longer);
+  await query.whenResponded();
+  expect(query.frames.map(({ type }) => type)).toEqual(['hello', 'askAnswer']);
 });

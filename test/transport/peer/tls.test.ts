@@ -1,5 +1,5 @@
 /**
- * Tests peer TLS: certificate checks, listeners that accept both TLS and plaintext, and the probe with which a member
+ * Tests peer TLS: certificate checks, listeners that accept both TLS and plaintext, and the query with which a member
  * that has a cluster file responds to a dialer that meant another.
  */
 
@@ -235,17 +235,17 @@ test('V15: a removed member learns of its removal from a member that looks for i
 });
 
 test('a listed member that is dialed in place of another stays, and neither records a boot', async () => {
-  let probes: TcpProxy;
+  let queries: TcpProxy;
   const { dialed, dialer } = await dialWrongTarget(true, async (port) => {
-    probes = await proxyTo({ port });
-    return probes.port;
+    queries = await proxyTo({ port });
+    return queries.port;
   });
-  await expect.poll(() => probes.accepted).toBeGreaterThan(3);
+  await expect.poll(() => queries.accepted).toBeGreaterThan(3);
   expect(dialed.rejections.filter(({ fatal }) => fatal)).toEqual([]);
   expect([dialed.boots.recorded, dialer.boots.recorded]).toEqual([[], []]);
 });
 
-test('a dialer whose address stays silent gets one probe at a time', async () => {
+test('a dialer whose address stays silent gets one boot query at a time', async () => {
   const sockets = [];
   const silent = createServer((socket) => sockets.push(socket.resume())).listen(0, '127.0.0.1');
   onTestFinished(() => void silent.close());

@@ -43,7 +43,7 @@ test('the end of a rotation closes every connection whose certificate the new CA
       getPeerX509Certificate,
       destroy() {},
     });
-    policy.admit(socket, 'client');
+    policy.accept(socket, 'client');
     const listener = vi.fn();
     socket.on(distrustEvent, listener);
     return listener;

@@ -22,7 +22,7 @@ test('the time of a ClientHello, which Node processes in a later tick, counts ag
   expect(nowMs - before).toBe(20);
 });
 
-test('limits concurrent handshakes per address, and admits more as they finish or close', async () => {
+test('limits concurrent handshakes per address, and starts more as they finish or close', async () => {
   const queue = new HandshakeQueue(new Scheduler());
   const doneCallbacks: (() => void)[] = [];
   const sockets = Array.from({ length: 100 }, () => socketFrom('10.0.0.1'));

@@ -11,7 +11,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
-import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';
+import { acceptedBy, buildConfig, certificateCases } from './certificate-cases.ts';
 import { scratch } from './pki.ts';
 
 const { newPath, save } = scratch();
@@ -75,10 +75,10 @@ async function expectWorkingCluster({ cert, key }: KeyPairPaths, ca: string) {
   expect(log()).not.toMatch(/reject this certificate|certificate (of \S+ )?rejected/);
 }
 
-test.for(admissionCases)('etcd agrees with the admission table: $title', async (each, ctx) => {
+test.for(certificateCases)('etcd agrees with the admission table: $title', async (each, ctx) => {
   if (referenceEtcd === undefined) return ctx.skip('etcd 3.7 is not built');
   const { port } = await startCluster([referenceEtcd], 1, buildConfig(each, save));
-  expect(await admittedBy(port, each)).toEqual(Object.keys(each.admitted));
+  expect(await acceptedBy(port, each)).toEqual(Object.keys(each.accepted));
 });
 
 const caExtensions = ['basicConstraints=critical,CA:TRUE', 'keyUsage=keyCertSign,cRLSign'];

@@ -14,15 +14,15 @@ export interface Hold {
 
 export class RetiredFiles {
   readonly #directory: string;
-  readonly #guard: () => Promise<void>;
+  readonly #assertOwned: () => Promise<void>;
   readonly #holds = new Set<Hold>();
   #waiting: { readonly number: number; readonly holds: readonly Hold[] }[] = [];
   readonly #removals = new SerialQueue();
 
-  /** `guard` rejects if another process has taken over the directory. */
-  constructor(directory: string, guard: () => Promise<void>) {
+  /** `assertOwned` rejects if another process has taken over the directory. */
+  constructor(directory: string, assertOwned: () => Promise<void>) {
     this.#directory = directory;
-    this.#guard = guard;
+    this.#assertOwned = assertOwned;
   }
 
   get isHeld(): boolean {
@@ -50,7 +50,7 @@ export class RetiredFiles {
 
   /** Deletes a file that has no readers, in the background. Ignores errors. */
   remove(number: number): void {
-    void this.#removals.run(() => this.#guard().then(() => unlink(join(this.#directory, fileName(number)))));
+    void this.#removals.run(() => this.#assertOwned().then(() => unlink(join(this.#directory, fileName(number)))));
   }
 
   /** Resolves when all retired files without readers have been deleted. */
@@ -58,7 +58,7 @@ export class RetiredFiles {
     return this.#removals.settled();
   }
 
-  /** Schedules no more deletions, because another backend may soon use the directory. */
+  /** Starts no more deletions, because another backend may soon use the directory. */
   close(): Promise<unknown> {
     this.#waiting = [];
     return this.#removals.settled();

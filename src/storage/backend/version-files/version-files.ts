@@ -56,7 +56,7 @@ const packedVersionsPerOp = 4;
 /** Callbacks to the member that uses the backend. */
 export interface BackendOwner {
   /** Rejects if another process has taken over the directory. */
-  guard(): Promise<void>;
+  assertOwned(): Promise<void>;
   /** Reports damage. Merges report each unreadable file once, and again on defragmentation. */
   onDamage(description: string): void;
 }
@@ -169,7 +169,7 @@ export class VersionFiles {
       else throw error;
       return error instanceof VersionFileError;
     }
-    await owner.guard();
+    await owner.assertOwned();
     this.#files.splice(this.#files.indexOf(first), group.length, merged.file);
     await this.#commit(group, [encodeFileRecord(merged.file)]);
     return true;

@@ -78,7 +78,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   }
 
   tryReserve(bytes: number): boolean {
-    return this.#sendBudget.admit(this, bytes);
+    return this.#sendBudget.tryReserve(this, bytes);
   }
 
   get full(): boolean {

@@ -5,7 +5,7 @@
  */
 
 export interface BudgetedConnection {
-  /** The last result of `bufferedBytes` plus all bytes admitted since. It starts at 0; only `SendBudget` changes it. */
+  /** The last result of `bufferedBytes` plus all bytes charged since. It starts at 0; only `SendBudget` changes it. */
   estimatedBytes: number;
   /** Counts its buffered bytes exactly. */
   bufferedBytes(): number;
@@ -33,7 +33,7 @@ export class SendBudget {
     this.#connections.add(connection);
   }
 
-  /** Removal is permanent: admitting a late response must not register the connection again. */
+  /** Removal is permanent: charging a late response must not register the connection again. */
   remove(connection: BudgetedConnection): void {
     this.#connections.delete(connection);
   }
@@ -42,7 +42,7 @@ export class SendBudget {
    * Charges `bytes`, or returns false if they do not fit. They always fit an empty buffer. It may destroy connections,
    * even this one.
    */
-  admit(connection: BudgetedConnection, bytes: number): boolean {
+  tryReserve(connection: BudgetedConnection, bytes: number): boolean {
     const { perConnectionBytesMax, bytesMax } = this.#limits;
     const estimate = connection.estimatedBytes + bytes;
     if (estimate > perConnectionBytesMax) {
@@ -67,10 +67,10 @@ export class SendBudget {
   }
 
   /** Counts exactly, then destroys the connections with the largest buffers until the total fits. */
-  #evict(admittedBytes: number): void {
+  #evict(reservedBytes: number): void {
     const all = [...this.#connections].map((connection) => ({ connection, bufferedBytes: connection.bufferedBytes() }));
     all.sort((a, b) => b.bufferedBytes - a.bufferedBytes);
-    this.#estimatedBytes = admittedBytes;
+    this.#estimatedBytes = reservedBytes;
     for (const { bufferedBytes } of all) this.#estimatedBytes += bufferedBytes;
     for (const { connection, bufferedBytes } of all) {
       if (this.#estimatedBytes <= this.#limits.bytesMax || bufferedBytes === 0) break;

@@ -26,7 +26,7 @@ const typeNumbers = {
   message: 3,
   ping: 4,
   pong: 5,
-  /** Tells a member without data whether it has run before (`../bootstrap-probe.ts`). */
+  /** The response to a boot query: tells a member without data whether it has run before (`../boot-query.ts`). */
   askAnswer: 6,
   snapshotHead: 7,
   snapshotChunk: 8,

@@ -230,7 +230,7 @@ test('a write waits for a descriptor, and skips a file created by another proces
 test('a process that has lost the directory removes no file, and commits no merge', async () => {
   const fixture = await createFilledFixture();
   const { paths, backend } = fixture;
-  backend.owner.guard = () => Promise.reject(new Error('taken over'));
+  backend.owner.assertOwned = () => Promise.reject(new Error('taken over'));
   // Nothing is left of the second file.
   fixture.fill(120, 'c', 3);
   fixture.compact();

@@ -8,7 +8,7 @@ import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import type { Command } from '../../../../src/core/store/commands/command.ts';
 import { lockDataDir } from '../../../../src/storage/datadir/lock.ts';
 import type { DataPaths } from '../../../../src/storage/datadir/paths.ts';
-import { recoverWal } from '../../../../src/storage/format/wal-recovery.ts';
+import { replayWal } from '../../../../src/storage/format/wal-replay.ts';
 import { segmentName, WAL_FORMAT } from '../../../../src/storage/format/wal-segment.ts';
 import { type FormattedEntry, formatEntry } from '../../../../src/tools/cli/log/format.ts';
 import {
@@ -212,7 +212,7 @@ describe('the log', () => {
     const files = await Promise.all(
       names.map(async (name) => ({ name, bytes: await readFile(join(directory, name)) })),
     );
-    const found = recoverWal(files, { identity: { ...memberKey, generation: 1 }, segmentBytes: 16 * 1024 });
+    const found = replayWal(files, { identity: { ...memberKey, generation: 1 }, segmentBytes: 16 * 1024 });
     if (found.type === 'damage') throw new Error(found.description);
     for (const step of found.repairs) {
       if (step.type === 'create') await writeFile(join(directory, segmentName(step.segment)), step.header);

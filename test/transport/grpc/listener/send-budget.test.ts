@@ -24,14 +24,14 @@ const setUp = (perConnectionBytesMax: number, bytesMax: number, count: number): 
   for (const connection of connections) budget.add(connection);
   return [budget, connections];
 };
-/** Buffers `bytes` on the connection if the budget admits them. */
+/** Buffers `bytes` on the connection if the budget accepts them. */
 const buffer = (budget: SendBudget, connection: FakeConnection, bytes: number): boolean => {
-  const admitted = budget.admit(connection, bytes);
-  if (admitted) connection.bytes += bytes;
-  return admitted;
+  const accepted = budget.tryReserve(connection, bytes);
+  if (accepted) connection.bytes += bytes;
+  return accepted;
 };
 
-test('a connection is rejected at its limit, and admitted again once it reads', () => {
+test('a connection is rejected at its limit, and accepted again once it reads', () => {
   const [budget, [connection]] = setUp(100, 1_000, 1) as [SendBudget, [FakeConnection]];
   expect([40, 40, 40, 20, 1].map((bytes) => buffer(budget, connection, bytes))).toEqual([
     true,
@@ -73,6 +73,6 @@ test('exceeding the total destroys only the connection with the largest buffer',
 
 test('exact counts are rare while the estimates stay below the limits', () => {
   const [budget, [connection]] = setUp(1_000_000, 10_000_000, 1) as [SendBudget, [FakeConnection]];
-  for (let i = 0; i < 100_000; i++) budget.admit(connection, 100);
+  for (let i = 0; i < 100_000; i++) budget.tryReserve(connection, 100);
   expect(connection.exactCounts).toBeLessThan(15);
 });

@@ -317,14 +317,14 @@ test('a corrupt frame after the handshake closes the connection', async () => {
   expect(member.messages.length).toBe(1);
 });
 
-test('before start, only bootstrap probes are served', async () => {
+test('before start, only boot queries are served', async () => {
   const member = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
   const early = new RawPeer(member.port).send(encodeHello());
   await early.whenClosed();
   expect(early.rejection?.reason).toBe('notReady');
-  const probe = new RawPeer(member.port).send(encodeHello({ purpose: 'ask', boot: 0 }));
-  await probe.whenClosed();
-  expect(probe.frames.map((frame) => frame.type)).toEqual(['hello', 'askAnswer']);
+  const query = new RawPeer(member.port).send(encodeHello({ purpose: 'ask', boot: 0 }));
+  await query.whenClosed();
+  expect(query.frames.map((frame) => frame.type)).toEqual(['hello', 'askAnswer']);
   expect(member.boots.recorded).toEqual([]);
 });
 

@@ -1,9 +1,10 @@
 /**
- * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member
- * that has lost its hard state must never return under its old id, or it could vote twice in one term.
+ * Before a member starts with an empty data directory, it sends each peer a *boot query*: what is the highest boot of
+ * mine that you have seen? A member that has run before and lost its hard state must never return under its old id, or
+ * it could vote twice in one term.
  * Invariants: R13 (no participation after data loss), S6 (wrong data directories are rejected).
  *
- * Peers remember the highest boot that they have seen. On the wire a probe is called `ask`.
+ * On the wire a boot query is called `ask`.
  */
 import type { MemberId } from '../../core/raft/entry.ts';
 import { sleep } from './abort.ts';
@@ -15,13 +16,13 @@ import { backoffMs } from './timings.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 
-export interface ProbeResponse {
-  /** The highest boot of the probing member that the peer has seen; 0 if none. */
+export interface BootQueryResponse {
+  /** The highest boot of the asking member that the peer has seen; 0 if none. */
   readonly knownBoot: number;
 }
 
-export type ProbeResult =
-  | ({ readonly type: 'response' } & ProbeResponse)
+export type BootQueryResult =
+  | ({ readonly type: 'response' } & BootQueryResponse)
   | { readonly type: 'rejected'; readonly rejection: Rejection }
   | { readonly type: 'unreachable'; readonly reason: string };
 
@@ -34,13 +35,13 @@ export type StartDecision =
   | { readonly type: 'wait'; readonly text: string; readonly misconfigured: boolean };
 
 /**
- * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start once
+ * Decides from the latest responses. A member that any peer has seen must not start. Otherwise it may start once
  * every peer has responded. A majority is not enough, because it may have lost its disks while the others are down.
  */
 export function decideStart(
   self: MemberId,
   peers: readonly MemberId[],
-  results: ReadonlyMap<MemberId, ProbeResult>,
+  results: ReadonlyMap<MemberId, BootQueryResult>,
 ): StartDecision {
   const missing: string[] = [];
   const configErrors = new Set<string>();
@@ -86,19 +87,19 @@ function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
   return `${other}; use identical values on all members; if that one was restored or migrated, do the same for this one`;
 }
 
-async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
+async function queryPeer(context: PeerContext, peer: PeerEndpoints, signal: AbortSignal): Promise<BootQueryResult> {
   const result = await dial(context, peer, 'ask', signal);
   if (result.type === 'rejected') return result;
   if (result.type === 'failed') return { type: 'unreachable', reason: result.reason };
   const frame = await result.channel.read();
-  result.channel.destroy('probe finished');
-  const response = frame?.type === 'askAnswer' ? readProbeResponse(frame.body) : undefined;
+  result.channel.destroy('query finished');
+  const response = frame?.type === 'askAnswer' ? readBootQueryResponse(frame.body) : undefined;
   if (response === undefined) return { type: 'unreachable', reason: 'malformed response' };
   return { type: 'response', ...response };
 }
 
-/** Probes until decided. Returns undefined if `signal` aborts first. `onWaiting` gets each new reason for waiting. */
-export async function probeUntilDecided(
+/** Queries until decided. Returns undefined if `signal` aborts first. `onWaiting` gets each new reason for waiting. */
+export async function queryUntilDecided(
   context: PeerContext,
   peers: readonly PeerEndpoints[],
   signal: AbortSignal,
@@ -108,7 +109,7 @@ export async function probeUntilDecided(
   let lastText = '';
   for (let attempt = 0; !signal.aborted; attempt++) {
     const results = await Promise.all(
-      peers.map(async (peer) => [peer.member, await probePeer(context, peer, signal)] as const),
+      peers.map(async (peer) => [peer.member, await queryPeer(context, peer, signal)] as const),
     );
     if (signal.aborted) break;
     const decision = decideStart(context.local.self, members, new Map(results));
@@ -120,14 +121,14 @@ export async function probeUntilDecided(
   return undefined;
 }
 
-export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse): void {
+export function writeBootQueryResponse(writer: ByteWriter, response: BootQueryResponse): void {
   writer.varint(response.knownBoot);
   // `oldestPeerRelease` rejects a response without this unused byte.
   writer.u8(0);
 }
 
 /** Undefined if the bytes are malformed. Ignores trailing fields. */
-export function readProbeResponse(body: Buffer): ProbeResponse | undefined {
+export function readBootQueryResponse(body: Buffer): BootQueryResponse | undefined {
   const reader = new ByteReader(body);
   const response = { knownBoot: reader.varint() };
   return reader.ok ? response : undefined;

@@ -13,7 +13,7 @@ import { ConnectionError, errorCodes } from './protocol.ts';
 
 const secondMs = 1_000;
 
-export class FloodGuard {
+export class FloodLimiter {
   #periodStartMs = 0;
   #idleFrames = 0;
   #settingsFrames = 0;

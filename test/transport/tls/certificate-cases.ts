@@ -1,10 +1,10 @@
-/** Which client certificates each configuration admits. The same table runs against leasehold and against etcd. */
+/** Which client certificates each configuration accepts. The same table runs against leasehold and against etcd. */
 import { get, type RequestOptions } from 'node:https';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
 import { createCrl } from '../../support/revocation.ts';
 import { chain, intermediate, issue, loopback, root } from './pki.ts';
 
-interface AdmissionCase {
+interface CertificateCase {
   readonly title: string;
   /** The root by default. */
   readonly ca?: KeyPair;
@@ -12,7 +12,7 @@ interface AdmissionCase {
   /** Further keys of `client-transport-security`, and of the top level. */
   readonly security?: object;
   readonly config?: object;
-  readonly admitted: Readonly<Record<string, RequestOptions>>;
+  readonly accepted: Readonly<Record<string, RequestOptions>>;
   readonly rejected: Readonly<Record<string, RequestOptions>>;
 }
 
@@ -26,10 +26,10 @@ const viaIntermediate = issue('app', intermediate);
 const issueForHosts = (...hosts: string[]) => issue('other', root, { hosts });
 const tls12 = (ciphers: string) => ({ ...app, maxVersion: 'TLSv1.2' as const, ciphers });
 
-export const admissionCases: readonly AdmissionCase[] = [
+export const certificateCases: readonly CertificateCase[] = [
   {
     title: 'a root CA',
-    admitted: { direct: app, 'with its intermediate': chain(viaIntermediate, intermediate) },
+    accepted: { direct: app, 'with its intermediate': chain(viaIntermediate, intermediate) },
     rejected: {
       'no certificate': {},
       'without its intermediate': viaIntermediate,
@@ -44,7 +44,7 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'an intermediate CA alone',
     ca: intermediate,
-    admitted: { leaf: viaIntermediate, 'full chain': chain(viaIntermediate, intermediate, root) },
+    accepted: { leaf: viaIntermediate, 'full chain': chain(viaIntermediate, intermediate, root) },
     rejected: {
       'issued by the root': chain(app, root),
       'issued by a sibling': chain(issue('app', sibling), sibling, root),
@@ -54,13 +54,13 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'a bundle of CAs',
     ca: chain(otherRoot, expiredCa, serverCa, intermediate),
-    admitted: { first: issue('app', otherRoot), last: viaIntermediate },
+    accepted: { first: issue('app', otherRoot), last: viaIntermediate },
     rejected: { 'expired CA': issue('app', expiredCa), 'CA for servers': issue('app', serverCa) },
   },
   {
     title: 'allowed-cn',
     security: { 'allowed-cn': ['app', 'Billing, Inc+é'] },
-    admitted: {
+    accepted: {
       exact: app,
       'with another DNS name': issue('app', root, { hosts: ['db.example'] }),
       'special characters': issue('Billing, Inc+é', root),
@@ -78,13 +78,13 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'an empty allowed-cn',
     security: { 'allowed-cn': [''] },
-    admitted: { nameless: issue([], root) },
+    accepted: { nameless: issue([], root) },
     rejected: { app },
   },
   {
     title: 'allowed-hostname',
     security: { 'allowed-hostname': ['app.db.example', 'web.local.', '.corp.example', '10.0.0.1', '[fd00::1]'] },
-    admitted: {
+    accepted: {
       exact: issueForHosts('x.example', 'app.db.example'),
       'upper case': issueForHosts('APP.db.example'),
       wildcard: issueForHosts('*.db.example'),
@@ -104,7 +104,7 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'a CRL',
     crl: createCrl(app, intermediate),
-    admitted: { 'not listed': issueForHosts('app') },
+    accepted: { 'not listed': issueForHosts('app') },
     rejected: {
       listed: app,
       'issuer listed': chain(viaIntermediate, intermediate),
@@ -118,7 +118,7 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'tls-min-version',
     config: { 'tls-min-version': 'TLS1.3' },
-    admitted: { 'TLS 1.3': app },
+    accepted: { 'TLS 1.3': app },
     rejected: { 'TLS 1.2': { ...app, maxVersion: 'TLSv1.2' } },
   },
   {
@@ -127,14 +127,14 @@ export const admissionCases: readonly AdmissionCase[] = [
       'tls-max-version': 'TLS1.2',
       'cipher-suites': ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256', 'TLS_RSA_WITH_3DES_EDE_CBC_SHA'],
     },
-    admitted: { listed: tls12('ECDHE-ECDSA-AES128-GCM-SHA256') },
+    accepted: { listed: tls12('ECDHE-ECDSA-AES128-GCM-SHA256') },
     rejected: { 'not listed': tls12('ECDHE-ECDSA-AES256-GCM-SHA384'), 'TLS 1.3': { ...app, minVersion: 'TLSv1.3' } },
   },
 ];
 
 /** The TLS part of a configuration file. */
 export function buildConfig(
-  { ca = root, crl, security, config }: AdmissionCase,
+  { ca = root, crl, security, config }: CertificateCase,
   save: (data: string | Buffer) => string,
 ) {
   const files = { 'cert-file': save(server.cert), 'key-file': save(server.key), 'trusted-ca-file': save(ca.cert) };
@@ -146,9 +146,9 @@ export function buildConfig(
 }
 
 /** The names of the case's clients that get an HTTP response. There is no timeout, so silence fails the test. */
-export async function admittedBy(port: number, { admitted, rejected }: AdmissionCase): Promise<string[]> {
+export async function acceptedBy(port: number, { accepted, rejected }: CertificateCase): Promise<string[]> {
   const names: string[] = [];
-  for (const [name, options] of Object.entries({ ...admitted, ...rejected })) {
+  for (const [name, options] of Object.entries({ ...accepted, ...rejected })) {
     await new Promise((resolve) => {
       get({ host: '127.0.0.1', port, path: '/version', ca: root.cert, agent: false, ...options }, (response) => {
         names.push(name);

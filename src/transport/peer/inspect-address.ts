@@ -17,10 +17,10 @@ const rejectionsByMembers = new Set<RejectionReason | undefined>(['notReady', 'w
 
 /**
  * Whether the process at `url` has data of the cluster, or undefined if it does not respond. An empty member with
- * etcd's flags has the same IDs as one with data, but its hello has a boot of 0. The connection is a bootstrap probe,
+ * etcd's flags has the same IDs as one with data, but its hello has a boot of 0. The connection is a boot query,
  * which changes nothing on the peer.
  */
-export async function probeForData(
+export async function queryHasData(
   url: string,
   ids: Pick<Hello, 'clusterId' | 'member' | 'target' | 'membershipVersion'>,
   { timings, tls }: DialOptions,

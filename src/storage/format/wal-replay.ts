@@ -45,7 +45,7 @@ export interface WalExpectation {
 }
 
 /** A complete log, except perhaps for its torn last group. */
-export interface RecoveredLog {
+export interface ReplayedLog {
   readonly type: 'log';
   readonly loaded: LoadedLog;
   /** The append position, usable once `repairs` are synced. */
@@ -58,21 +58,21 @@ export interface RecoveredLog {
   readonly spare: { readonly segment: number; readonly sizeBytes: number } | undefined;
 }
 
-/** Recovers from files in any order; see `WalRecovery`. */
-export function recoverWal(
+/** Recovers from files in any order; see `WalReplay`. */
+export function replayWal(
   files: Iterable<{ readonly name: string; readonly bytes: Uint8Array }>,
   expected: WalExpectation,
-): RecoveredLog | WalDamage {
-  const recovery = new WalRecovery(expected);
+): ReplayedLog | WalDamage {
+  const replay = new WalReplay(expected);
   for (const file of [...files].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    const damage = runToCompletion(recovery.feed(file.name, file.bytes));
+    const damage = runToCompletion(replay.feed(file.name, file.bytes));
     if (damage !== undefined) return damage;
   }
-  return recovery.finish();
+  return replay.finish();
 }
 
 /** Consumes segment files one at a time. Only segments that are at least half filled with entries stay in memory. */
-export class WalRecovery {
+export class WalReplay {
   readonly #expected: WalExpectation;
   /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
   readonly #retain: (entry: Entry) => Entry;
@@ -140,7 +140,7 @@ export class WalRecovery {
   }
 
   /** Call after the last file. */
-  finish(): RecoveredLog | WalDamage {
+  finish(): ReplayedLog | WalDamage {
     const { identity, lastAtLeast, segmentBytes } = this.#expected;
     const [current, lastWrite] = [this.#segments.at(-1), this.#lastWrite];
     if (current === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
@@ -180,11 +180,11 @@ export class WalRecovery {
       hardState: this.#hardState,
       firstSegment: this.#firstSegment,
     });
-    const recoveredHardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
+    const hardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
     const end = { lastWrite, header: this.#header, hardState: this.#hardState, vote, dirtyEnd };
     return {
       type: 'log',
-      loaded: { hardState: recoveredHardState, base: this.#base, entries: this.#entries },
+      loaded: { hardState, base: this.#base, entries: this.#entries },
       tail,
       droppedTornGroup: dirtyEnd > position && !lacksFillersOnly(lastWrite, current.number, position),
       repairs: planRepairs(tail, end),

@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest';
-import { decideStart, type ProbeResult } from '../../../src/transport/peer/bootstrap-probe.ts';
+import { type BootQueryResult, decideStart } from '../../../src/transport/peer/boot-query.ts';
 import { MemoryBoots, TestMember, unreachableUrl, until } from './member.ts';
 
-const unknown: ProbeResult = { type: 'response', knownBoot: 0 };
-const known: ProbeResult = { type: 'response', knownBoot: 3 };
-const unreachable: ProbeResult = { type: 'unreachable', reason: 'ECONNREFUSED' };
-const foreign: ProbeResult = {
+const unknown: BootQueryResult = { type: 'response', knownBoot: 0 };
+const known: BootQueryResult = { type: 'response', knownBoot: 3 };
+const unreachable: BootQueryResult = { type: 'unreachable', reason: 'ECONNREFUSED' };
+const foreign: BootQueryResult = {
   type: 'rejected',
   rejection: { reason: 'clusterMismatch', text: 'cluster id mismatch' },
 };
-const busy: ProbeResult = { type: 'rejected', rejection: { reason: 'busy', text: 'busy' } };
+const busy: BootQueryResult = { type: 'rejected', rejection: { reason: 'busy', text: 'busy' } };
 
-const tooOld: ProbeResult = { type: 'rejected', rejection: { reason: 'release', text: 'too old' } };
+const tooOld: BootQueryResult = { type: 'rejected', rejection: { reason: 'release', text: 'too old' } };
 
-const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wait' | 'refuse'][] = [
+const decisions: readonly [readonly (BootQueryResult | undefined)[], 'proceed' | 'wait' | 'refuse'][] = [
   [[], 'proceed'],
   [[unknown, unknown], 'proceed'],
   [[unknown, unreachable], 'wait'],
@@ -28,10 +28,10 @@ const decisions: readonly [readonly (ProbeResult | undefined)[], 'proceed' | 'wa
   [[unknown], 'proceed'],
 ];
 
-test.each(decisions)('probe results %j: %s', (results, expected) => {
+test.each(decisions)('responses %j: %s', (results, expected) => {
   const peers = results.map((_, i) => BigInt(i + 2));
   const outcomes = new Map(results.flatMap((result, i) => (result === undefined ? [] : [[BigInt(i + 2), result]])));
-  expect(decideStart(1n, peers, outcomes as Map<bigint, ProbeResult>).type).toBe(expected);
+  expect(decideStart(1n, peers, outcomes as Map<bigint, BootQueryResult>).type).toBe(expected);
 });
 
 test('the error names the member, the boot and the remedy in one line', () => {
@@ -44,7 +44,7 @@ test('the error names the member, the boot and the remedy in one line', () => {
 });
 
 test('a removed member without data is advised how to start a replacement', () => {
-  const removed: ProbeResult = { type: 'rejected', rejection: { reason: 'removed', text: 'member 1 was removed' } };
+  const removed: BootQueryResult = { type: 'rejected', rejection: { reason: 'removed', text: 'member 1 was removed' } };
   const outcomes = new Map([2n, 3n].map((peer) => [peer, removed]));
   expect(decideStart(1n, [2n, 3n], outcomes)).toEqual({
     type: 'wait',
@@ -72,12 +72,12 @@ test('a cluster id mismatch advises comparing the flags', () => {
   });
 });
 
-test('three new members that probe concurrently form a cluster', async () => {
+test('three new members that query each other concurrently form a cluster', async () => {
   const members = await Promise.all([1n, 2n, 3n].map((id) => TestMember.listening(id, [], { fresh: true })));
   for (const member of members) {
     member.peers.setPeers(members.filter((other) => other !== member).map((other) => other.address));
   }
-  const decided = await Promise.all(members.map((member) => member.peers.probe(() => {})));
+  const decided = await Promise.all(members.map((member) => member.peers.decideFirstStart(() => {})));
   expect(decided.map((decision) => decision?.type)).toEqual(['proceed', 'proceed', 'proceed']);
 });
 
@@ -85,7 +85,7 @@ test('two new members of three wait for the third, which may have the data of an
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
   const a = await TestMember.listening(1n, [b.address, { member: 3n, url: unreachableUrl }], { fresh: true });
   const texts = [];
-  const decided = a.peers.probe((text) => texts.push(text));
+  const decided = a.peers.decideFirstStart((text) => texts.push(text));
   await until('a reason to wait', () => texts.length > 0);
   expect(texts[0]).toContain('the first start needs every member: waiting for a response from 3 (');
   await a.peers.close();
@@ -102,10 +102,10 @@ test('a member that lost its data directory may not start if any peer knows it',
   ]);
   b.peers.start(7);
   const a = await TestMember.listening(1n, [b.address, { member: 3n, url: unreachableUrl }], { fresh: true });
-  const decision = await a.peers.probe(() => {});
+  const decision = await a.peers.decideFirstStart(() => {});
   expect(decision?.type).toBe('refuse');
   expect(decision?.text).toContain('known to member 2 with data (start 3)');
-  // A probe does not record a boot.
+  // A boot query does not record a boot.
   expect(boots.recorded).toEqual([]);
 });
 
@@ -114,7 +114,7 @@ test('two empty members wait beside a member of another cluster', async () => {
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
   const a = await TestMember.listening(1n, [b.address, { ...other.address, member: 3n }], { fresh: true });
   const texts = [];
-  void a.peers.probe((text) => texts.push(text));
+  void a.peers.decideFirstStart((text) => texts.push(text));
   await until('a reason to wait', () => texts.length > 0);
   expect(texts[0]).toContain('if that one was restored or migrated');
 });
@@ -124,12 +124,12 @@ test('a peer that is still loading its data does not count as fresh', async () =
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { boots, fresh: false });
   const waits: string[] = [];
   const a = await TestMember.listening(1n, [b.address], { fresh: true });
-  const pending = a.peers.probe((text) => void waits.push(text));
+  const pending = a.peers.decideFirstStart((text) => void waits.push(text));
   await until('it waits', () => waits.length > 0);
   expect(waits).toEqual([
     'the first start needs every member: waiting for a response from 2 (member 2 has not read its data yet)',
   ]);
-  // The peer has now loaded its data, and knows the probing member.
+  // The peer has now loaded its data, and knows the asking member.
   boots.boots.set(1n, 4);
   b.peers.start(5);
   expect((await pending)?.type).toBe('refuse');
@@ -138,20 +138,20 @@ test('a peer that is still loading its data does not count as fresh', async () =
 test('a member reports unreachable peers and proceeds once they respond', async () => {
   const waits: string[] = [];
   const b = new TestMember(2n, [{ member: 1n, url: unreachableUrl }], { fresh: true });
-  const probe = await TestMember.listening(9n, []);
-  const port = probe.port;
-  await probe.peers.close();
+  const former = await TestMember.listening(9n, []);
+  const port = former.port;
+  await former.peers.close();
   const a = await TestMember.listening(1n, [{ member: 2n, url: `http://127.0.0.1:${port}` }], { fresh: true });
-  const decided = a.peers.probe((text) => void waits.push(text));
+  const decided = a.peers.decideFirstStart((text) => void waits.push(text));
   await until('a reason to wait', () => waits.length === 1);
   expect(waits[0]).toContain('waiting for a response from 2 (');
   await b.listen(port);
   expect((await decided)?.type).toBe('proceed');
 });
 
-test('close aborts the probe', async () => {
+test('close aborts the boot queries', async () => {
   const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { fresh: true });
-  const decided = a.peers.probe(() => {});
+  const decided = a.peers.decideFirstStart(() => {});
   await a.peers.close();
   expect(await decided).toBeUndefined();
 });

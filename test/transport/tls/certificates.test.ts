@@ -1,4 +1,4 @@
-/** Tests which clients each TLS configuration admits, and which configurations are rejected at startup. */
+/** Tests which clients each TLS configuration accepts, and which configurations are rejected at startup. */
 
 import { writeFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -10,7 +10,7 @@ import type { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
 import { Fixture } from '../../server/api/wire-client.ts';
 import { createCrl, crlPem } from '../../support/revocation.ts';
-import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';
+import { acceptedBy, buildConfig, certificateCases } from './certificate-cases.ts';
 import { chain, intermediate, issue, loopback, root, scratch } from './pki.ts';
 
 const { save } = scratch();
@@ -50,26 +50,26 @@ async function serve(config: object) {
   return { acceptor, port: fixture.port };
 }
 
-test.each(admissionCases)('$title admits the same clients as in etcd', async (each) => {
+test.each(certificateCases)('$title accepts the same clients as in etcd', async (each) => {
   const { port } = await serve(buildConfig(each, save));
-  expect(await admittedBy(port, each)).toEqual(Object.keys(each.admitted));
+  expect(await acceptedBy(port, each)).toEqual(Object.keys(each.accepted));
 });
 
 test('every CRL of a reloaded file applies, even while the key file is invalid', async () => {
-  const admitted = { a: issue('a', intermediate), b: issue('b', intermediate), c: issue('c', intermediate) };
+  const accepted = { a: issue('a', intermediate), b: issue('b', intermediate), c: issue('c', intermediate) };
   const crl = save(createCrl());
-  const each = { title: '', security: { 'crl-file': crl }, admitted, rejected: {} };
+  const each = { title: '', security: { 'crl-file': crl }, accepted, rejected: {} };
   const config = buildConfig(each, save);
   const files = config['client-transport-security'];
   const { acceptor, port } = await serve(config);
   const after = async (path: string, text: string) => {
     writeFileSync(path, text);
     await acceptor.reload();
-    return await admittedBy(port, each);
+    return await acceptedBy(port, each);
   };
   expect(await after(files['trusted-ca-file'], intermediate.cert)).toEqual(['a', 'b', 'c']);
   expect(await after(files['key-file'], '')).toEqual(['a', 'b', 'c']);
-  expect(await after(crl, crlPem(createCrl(admitted.a)) + crlPem(createCrl(admitted.c)))).toEqual(['b']);
+  expect(await after(crl, crlPem(createCrl(accepted.a)) + crlPem(createCrl(accepted.c)))).toEqual(['b']);
   expect(await after(crl, '')).toEqual(['b']);
   expect(await after(crl, crlPem(createCrl(intermediate)))).toEqual([]);
 });
@@ -97,7 +97,7 @@ describe.each([
     expect(() => configure([...files, `${ca}=x`, `${lists[1]}=a`, `${lists[2]}=b`])).toThrow('set only one');
   });
 
-  test('a restriction that no listener enforces, or that admits every public CA, stops the start', () => {
+  test('a restriction that no listener enforces, or that accepts every public CA, stops the start', () => {
     expect(() => configure([...files, `${ca}=x`])).toThrow(`--listen-${side}-urls: has no https:// URL`);
     expect(() => configure([...files, auth])).toThrow('every public CA');
   });

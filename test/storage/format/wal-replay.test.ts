@@ -3,7 +3,7 @@ import type { WriteGroup } from '../../../src/core/raft/entry.ts';
 import { MemoryFiles } from '../../../src/storage/format/memory-files.ts';
 import { MemoryWal } from '../../../src/storage/format/memory-wal.ts';
 import { encodeGroup, groupSizeBytes } from '../../../src/storage/format/wal-group.ts';
-import { recoverWal } from '../../../src/storage/format/wal-recovery.ts';
+import { replayWal } from '../../../src/storage/format/wal-replay.ts';
 import {
   encodeSegmentHeader,
   PAGE_BYTES,
@@ -41,20 +41,20 @@ function append(from: number, to: number): WriteGroup[] {
 it.each([
   ['of large entries keep their files', 20_000, 8, 4],
   ['that are mostly padding keep none', 900, 40, 0],
-])('recovered segments %s, and a sparse last segment is released', { tags: ['slow'] }, (_, size, count, kept) => {
+])('replayed segments %s, and a sparse last segment is released', { tags: ['slow'] }, (_, size, count, kept) => {
   const written = entries(2, count + 2, 1, size);
   const wal = createLog(
     written.map((each) => ({ hardState: undefined, entries: [each] })),
     longSegmentBytes,
   );
   const files = wal.files.names().map((name) => ({ name, bytes: new Uint8Array(wal.files.bytes(name)) }));
-  const found = recoverWal(files, { identity, segmentBytes: longSegmentBytes });
+  const found = replayWal(files, { identity, segmentBytes: longSegmentBytes });
   const read = found.type === 'log' ? found.loaded.entries : [];
   expect(read.slice(1)).toEqual(written);
   expect(files.filter(({ bytes }) => read.some(({ payload }) => payload.buffer === bytes.buffer))).toHaveLength(kept);
 });
 
-describe('recovery after an interrupted drop', () => {
+describe('replay after an interrupted drop', () => {
   // Segment 2 starts after index 3 and immediately overwrites it, so its recorded base is invalid without segment 1.
   const groups: WriteGroup[] = [
     { hardState: hardState(1, 0n, 1), entries: entries(2, 3, 1, 1000) },
@@ -89,11 +89,11 @@ describe('recovery after an interrupted drop', () => {
   });
 });
 
-describe('recovery of data after the end of the log', () => {
+describe('replay of data after the end of the log', () => {
   it('finds nothing torn after a clean shutdown', () => {
     const wal = createLog(append(2, 5));
-    const recovered = recoverWal(wal.files.all(), { identity, segmentBytes });
-    expect(recovered).toMatchObject({ type: 'log', droppedTornGroup: false });
+    const replayed = replayWal(wal.files.all(), { identity, segmentBytes });
+    expect(replayed).toMatchObject({ type: 'log', droppedTornGroup: false });
   });
 
   it('does not accept leftover groups from another log with the same numbers', () => {
@@ -106,7 +106,7 @@ describe('recovery of data after the end of the log', () => {
     }
     const wal = createLog(append(2, 2), longSegmentBytes);
     const mine = wal.files.bytes(segmentName(1));
-    const end = recoveredEnd(wal);
+    const end = replayedEnd(wal);
     other.files.bytes(segmentName(1)).copy(mine, end, end);
     const opened = wal.reopen();
     if (opened.type === 'damage') throw new Error(opened.description);
@@ -213,20 +213,20 @@ describe('recovery of data after the end of the log', () => {
       [entry(1, 1)],
     );
     const bytes = Buffer.concat([header, group.bytes], segmentBytes);
-    expect(recoverWal([{ name: segmentName(1), bytes }], { identity, segmentBytes })).toMatchObject({
+    expect(replayWal([{ name: segmentName(1), bytes }], { identity, segmentBytes })).toMatchObject({
       type: 'damage',
       description: 'commit 2 was synced, yet the log ends at index 1',
     });
   });
 
   it('treats a log without segments or groups as damaged', () => {
-    expect(recoverWal([], { identity, segmentBytes })).toMatchObject({
+    expect(replayWal([], { identity, segmentBytes })).toMatchObject({
       type: 'damage',
       description: 'the log has no segment',
     });
     const header = encodeSegmentHeader({ ...identity, salt: 1n, number: 1, sizeBytes: segmentBytes });
     const blank = Buffer.concat([header], segmentBytes);
-    expect(recoverWal([{ name: segmentName(1), bytes: blank }], { identity, segmentBytes })).toMatchObject({
+    expect(replayWal([{ name: segmentName(1), bytes: blank }], { identity, segmentBytes })).toMatchObject({
       type: 'damage',
       description: 'the first group of the log is damaged',
     });
@@ -234,8 +234,8 @@ describe('recovery of data after the end of the log', () => {
 });
 
 /** Where the next group of a one-segment log goes. */
-function recoveredEnd(wal: MemoryWal): number {
-  const recovered = recoverWal(wal.files.all(), { identity, segmentBytes });
-  if (recovered.type === 'damage') throw new Error(recovered.description);
-  return recovered.tail.position;
+function replayedEnd(wal: MemoryWal): number {
+  const replayed = replayWal(wal.files.all(), { identity, segmentBytes });
+  if (replayed.type === 'damage') throw new Error(replayed.description);
+  return replayed.tail.position;
 }
