@@ -38,6 +38,17 @@ export class JobScan extends KeyScan {
     }
     return listJobs(keys);
   }
+
+  /**
+   * The jobs whose namespace and name together spell `fullName`. The namespace is then a prefix of that, so trying each
+   * prefix finds them without reading the names of all keys, of which there may be millions.
+   */
+  async readJobsNamed(fullName: string): Promise<JobInfo[]> {
+    const characters = [...fullName];
+    const namespaces = characters.map((_, length) => characters.slice(0, length).join(''));
+    const found = await Promise.all(namespaces.map((namespace) => this.readJobs([namespace], fullName)));
+    return found.flat().filter(({ namespace, name }) => namespace + name === fullName);
+  }
 }
 
 /** Finds the jobs among keys, which are given by their text. */

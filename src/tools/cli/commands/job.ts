@@ -12,7 +12,7 @@ import { type Command, type Context, requireOneArgument, suggestCommand } from '
 import { badArgs, generalError } from '../exit.ts';
 import { parsePeriodMs, switchFlag, valueFlag } from '../flags.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
-import { namespaceFlag, readJobs, runTitles } from './jobs.ts';
+import { readJobsShownAs, runTitles } from './jobs.ts';
 
 interface FoundJob {
   readonly control: JobControl;
@@ -21,6 +21,8 @@ interface FoundJob {
   /** It runs by `schedule`, and not only by `once`. */
   readonly hasInstances: boolean;
 }
+
+const namespaceFlag = valueFlag('namespace', '', 'The namespace of the job');
 
 const show: Command = {
   name: 'job show',
@@ -150,7 +152,7 @@ export const jobCommands: readonly Command[] = [show, pause, resume, run, unsche
 /** The argument is the name in the caller's namespace or, failing that, the name with its namespace. */
 async function findJob(context: Context, command: string, { withSchedule = false } = {}): Promise<FoundJob> {
   const name = requireOneArgument(context, `${command} needs the name of a job, as in: leasectl ${command} nightly`);
-  const all = (await readJobs(context, '', false)).found.filter(({ schedule }) => !withSchedule || schedule);
+  const all = (await readJobsShownAs(context, name)).filter(({ schedule }) => !withSchedule || schedule);
   const shownAs = (text: string): readonly JobInfo[] =>
     all.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
   const inNamespace = shownAs(context.values.text('namespace') + name);

@@ -96,7 +96,7 @@ leader, it shows one member's local copy. See docs/develop/jobs.md.`,
   },
 };
 
-export async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
+async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
   const scan = new JobScan(await openKeySource(context, isLocal));
   const namespace = context.values.text('namespace');
   try {
@@ -106,9 +106,26 @@ export async function readJobs(context: Context, prefix: string, isLocal: boolea
     if (found.length === 0 && namespace !== '') found = await scan.readJobs(namespaces, prefix);
     return { found, nowMs: scan.nowMs, isLocal };
   } catch (error) {
-    if (!hasCode(error, 'permission_denied')) throw error;
-    throw generalError(
-      `${formatError(error)}; give a --namespace, or --namespace= and a prefix, that the user may read`,
-    );
+    throw explainDenial(error);
   }
+}
+
+/** Returns at least the jobs that the list shows as `name`, with or without the caller's namespace before it. */
+export async function readJobsShownAs(context: Context, name: string): Promise<readonly JobInfo[]> {
+  // The list shows a control character as an escape, so a name with a backslash may differ from the job's keys.
+  if (context.values.isGiven('namespace') || name.includes('\\')) return (await readJobs(context, '', false)).found;
+  const scan = new JobScan(await openKeySource(context, false));
+  const fullNames = new Set([context.values.text('namespace') + name, name]);
+  try {
+    return (await Promise.all([...fullNames].map((each) => scan.readJobsNamed(each)))).flat();
+  } catch (error) {
+    throw explainDenial(error);
+  }
+}
+
+function explainDenial(error: unknown): unknown {
+  if (!hasCode(error, 'permission_denied')) return error;
+  return generalError(
+    `${formatError(error)}; give a --namespace, or --namespace= and a prefix, that the user may read`,
+  );
 }

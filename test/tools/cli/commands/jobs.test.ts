@@ -57,6 +57,17 @@ test('shows the last five runs of a job in any namespace, behind many other keys
   expect(job).toMatchObject({ namespace: 'shop/', name: 'a/b', status: 'failed', earlier: { length: 4 } });
 });
 
+test('a command for one job does not read the other keys', async () => {
+  const sentBytes = async () => {
+    const page = await (await fetch(`http://${host.cluster.endpoints[0]}/metrics`)).text();
+    return Number(/^etcd_network_client_grpc_sent_bytes_total (\S+)$/m.exec(page)[1]);
+  };
+  const before = await sentBytes();
+  expect((await leasectl('job show shop/a/b')).out).toContain('error 6');
+  // The names of the 6,000 keys above have more than 50,000 bytes.
+  expect((await sentBytes()) - before).toBeLessThan(20_000);
+});
+
 test('a job without instances is overdue, until it is unscheduled', async () => {
   await using team = connect('team-');
   await abandon(team, 'gone');
