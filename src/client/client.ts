@@ -33,7 +33,7 @@ import {
   type SemaphoreOptions,
 } from './lock/locks.ts';
 import { OwnLockWaits } from './lock/own-lock-waits.ts';
-import type { QueueContext } from './lock/queue.ts';
+import type { QueueParts } from './lock/queue.ts';
 import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
@@ -51,7 +51,7 @@ import {
 } from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
 import { Schedule } from './once/schedule.ts';
-import type { OnceContext } from './once/start.ts';
+import type { OnceParts } from './once/start.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
 import { type ListPartitionsOptions, listPartitions } from './partitions/list.ts';
 import {
@@ -61,7 +61,7 @@ import {
   partitionsUsage,
 } from './partitions/options.ts';
 import { Partitions } from './partitions/partitions.ts';
-import type { RegistrationContext } from './registry/registrar.ts';
+import type { RegistrationParts } from './registry/registrar.ts';
 import { type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
 import { Balancer } from './transport/balancer.ts';
@@ -184,10 +184,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
   /** Reports when the cluster becomes unavailable to this client, and when it is available again. */
   readonly connection: Connection;
   readonly #kv: Kv;
-  readonly #queueContext: QueueContext;
+  readonly #queueParts: QueueParts;
   readonly #sessions: ImplicitSessions;
   readonly #locks: Locks;
-  readonly #onceContext: OnceContext;
+  readonly #onceParts: OnceParts;
   readonly #startingRegistrations: Limiter;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
@@ -227,21 +227,21 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#startingRegistrations = new Limiter(clock, startingRegistrationsMax);
     this.#closed = closed;
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
-    this.#kv = new Kv(this.core, this.leasedTxns);
-    const cleanup = new Cleanup(this.core);
-    const watchPool = new WatchStreamPool(this.core, lockStreamsMax);
-    const blockerChecks = new BlockerChecks(this.core);
-    this.#queueContext = {
-      core: this.core,
+    this.#kv = new Kv(this.clientContext, this.leasedTxns);
+    const cleanup = new Cleanup(this.clientContext);
+    const watchPool = new WatchStreamPool(this.clientContext, lockStreamsMax);
+    const blockerChecks = new BlockerChecks(this.clientContext);
+    this.#queueParts = {
+      context: this.clientContext,
       renewer: this.leaseParts.renewer,
       watchPool,
       cleanup,
-      monitors: new QueueMonitors({ core: this.core, watchPool, blockerChecks }),
-      ownLockWaits: new OwnLockWaits(this.core),
+      monitors: new QueueMonitors({ context: this.clientContext, watchPool, blockerChecks }),
+      ownLockWaits: new OwnLockWaits(this.clientContext),
     };
     this.#sessions = new ImplicitSessions(this.leaseParts);
-    this.#locks = new Locks(this.#queueContext, this.#sessions, options?.label);
-    this.#onceContext = {
+    this.#locks = new Locks(this.#queueParts, this.#sessions, options?.label);
+    this.#onceParts = {
       ...this.leaseParts,
       locks: this.#locks,
       leaseTimings: new Map(),
@@ -289,7 +289,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /** Starts a transaction: `client.txn().if(…).then(…).else(…).commit()`. */
   txn(): Txn {
-    return new Txn(this.core);
+    return new Txn(this.clientContext);
   }
 
   /**
@@ -319,7 +319,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /** Lists the members of the cluster. */
   members(settings?: CallSettings): Promise<readonly MemberInfo[]> {
-    return listMembers(this.core.calls, settings);
+    return listMembers(this.clientContext.calls, settings);
   }
 
   /** Creates a session: a lease that locks, elections and registrations can share, kept alive until closed or lost. */
@@ -434,7 +434,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    */
   unlock(name: KeyLike, options: UnlockOptions = {}): Promise<readonly LockHolder[]> {
     const caller = formatIdentity(this.#locks.identify({}));
-    return unlock({ ...this.leaseParts, cleanup: this.#queueContext.cleanup, caller }, name, options);
+    return unlock({ ...this.leaseParts, cleanup: this.#queueParts.cleanup, caller }, name, options);
   }
 
   /**
@@ -446,8 +446,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * await using job = await client.schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, sendReport);
    */
   async schedule(name: string, options: ScheduleOptions, job: Job<unknown>): Promise<Schedule> {
-    const context = { ...this.#onceContext, watchPool: this.watchPool };
-    return await Schedule.open(context, parseScheduleRequest(name, options), job);
+    const parts = { ...this.#onceParts, watchPool: this.watchPool };
+    return await Schedule.open(parts, parseScheduleRequest(name, options), job);
   }
 
   /**
@@ -460,7 +460,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * if (!result.ran) log.info(result.message);
    */
   async once<T>(name: string, options: OnceOptions, job: Job<T>): Promise<OnceResult<T>> {
-    return await new OnceCall(this.#onceContext, parseOnceRequest(name, options)).run(job);
+    return await new OnceCall(this.#onceParts, parseOnceRequest(name, options)).run(job);
   }
 
   /**
@@ -469,7 +469,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * await client.job('nightly').pause({ for: '2h', why: 'migration' });
    */
   job(name: string): JobControl {
-    return new JobControl(this.core, name, formatIdentity(this.#locks.identify({})));
+    return new JobControl(this.clientContext, name, formatIdentity(this.#locks.identify({})));
   }
 
   /**
@@ -481,8 +481,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
    *   serveTenants(partition, { fence: token, signal }));
    */
   async partitions(name: string, options: PartitionsOptions, callback: PartitionCallback): Promise<Partitions> {
-    const context = { ...this.leaseParts, watchPool: this.watchPool, locks: this.#locks };
-    return await Partitions.open(context, parsePartitionsRequest(name, options), callback);
+    const parts = { ...this.leaseParts, watchPool: this.watchPool, locks: this.#locks };
+    return await Partitions.open(parts, parsePartitionsRequest(name, options), callback);
   }
 
   /**
@@ -492,7 +492,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * tenants?.instances.find(({ partitions }) => partitions.includes(12))?.host;
    */
   listPartitions(options: ListPartitionsOptions = {}): Promise<readonly PartitionGroup[]> {
-    return listPartitions(this.core, options);
+    return listPartitions(this.clientContext, options);
   }
 
   /**
@@ -511,7 +511,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * counts as a candidate, so keep other keys elsewhere.
    */
   election(name: KeyLike, options: ElectionOptions = {}): Election {
-    return new Election(this.#queueContext, this.#sessions, name, options);
+    return new Election(this.#queueParts, this.#sessions, name, options);
   }
 
   /**
@@ -526,12 +526,12 @@ export class Client extends LeaseClient implements AsyncDisposable {
     { codec, ...settings }: RegisterSettings & { codec?: Codec<T> } = {},
   ): Promise<Registration<T>> {
     const spec = { keyOf: () => key, encode: (next: T) => encodeValue(next, codec), value };
-    return Registration.open(this.#registrationContext(), spec, settings);
+    return Registration.open(this.#registrationParts(), spec, settings);
   }
 
   /** Returns a service registry, in which services register their instances and discover others. See `Registry`. */
   registry(options: RegistryOptions = {}): Registry {
-    return new Registry(this.#registrationContext(), options);
+    return new Registry(this.#registrationParts(), options);
   }
 
   /**
@@ -559,19 +559,19 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    const keys = this.#queueContext.cleanup.tracked;
+    const keys = this.#queueParts.cleanup.tracked;
     const { idleLeases } = this.#sessions;
     this.#closed.abort();
     if (keys.length > 0 || idleLeases.length > 0) {
       const calls = this.#closingCalls;
       const revokes = idleLeases.map((ID) => calls.call('leaseRevoke', { ID }, { kind: 'once', isUrgent: true }));
       const cleaned = Promise.allSettled([deleteKeys(calls, keys, closeMsMax), ...revokes]).then(() => {});
-      await (this.core.clock.advanceUntil?.(cleaned, closeMsMax) ?? cleaned);
+      await (this.clientContext.clock.advanceUntil?.(cleaned, closeMsMax) ?? cleaned);
     }
     this.#balancer.close();
   }
 
-  #registrationContext(): RegistrationContext {
+  #registrationParts(): RegistrationParts {
     return { ...this.leaseParts, watchPool: this.watchPool, starting: this.#startingRegistrations };
   }
 }

@@ -4,7 +4,7 @@
  * Connection events need not show it, so one that lasts is reported with a warning.
  */
 
-import type { Core } from './core.ts';
+import type { ClientContext } from './context.ts';
 import { isRecoveryWait, LeaseError } from './errors.ts';
 import { warn } from './warnings.ts';
 
@@ -27,7 +27,7 @@ interface Refusal {
   hasWarned: boolean;
 }
 
-const refusalsByClient = new WeakMap<Core, Map<RefusalKind, Refusal>>();
+const refusalsByClient = new WeakMap<ClientContext, Map<RefusalKind, Refusal>>();
 
 /** Whether the error is an alarm's. It is not `retryable`, because an alarm may last until an operator acts. */
 export function isAlarm({ code }: LeaseError): boolean {
@@ -44,12 +44,12 @@ export function isRefusal(error: unknown): error is LeaseError {
 }
 
 /** Records an error that `subject` will retry. A client warns once of each refusal, however many calls it delays. */
-export function recordRetry(core: Core, subject: string, error: LeaseError): void {
+export function recordRetry(context: ClientContext, subject: string, error: LeaseError): void {
   const kind = refusalKind(error);
   if (kind === undefined) return;
-  const nowMs = core.clock.monotonicMs();
-  const refusals = refusalsByClient.get(core) ?? new Map<RefusalKind, Refusal>();
-  refusalsByClient.set(core, refusals);
+  const nowMs = context.clock.monotonicMs();
+  const refusals = refusalsByClient.get(context) ?? new Map<RefusalKind, Refusal>();
+  refusalsByClient.set(context, refusals);
   const last = refusals.get(kind);
   const isOngoing = last !== undefined && nowMs - last.lastMs <= recurrenceMsMax;
   const refusal = isOngoing ? last : { firstMs: nowMs, lastMs: nowMs, hasWarned: false };

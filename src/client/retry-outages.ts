@@ -1,6 +1,6 @@
 /** Repeats one step of a long-running call through outages and refusals. */
 import { retryBackoffMs } from './backoff.ts';
-import type { Core } from './core.ts';
+import type { ClientContext } from './context.ts';
 import type { LeaseError } from './errors.ts';
 import { isTransient, recordRetry } from './refusals.ts';
 import { retry } from './retry.ts';
@@ -15,12 +15,12 @@ export interface OutageOptions {
 }
 
 /** Repeats `action` with backoff until it succeeds, and rejects with the first error that is not retried. */
-export function retryOutages<T>(core: Core, options: OutageOptions, action: () => Promise<T>): Promise<T> {
+export function retryOutages<T>(context: ClientContext, options: OutageOptions, action: () => Promise<T>): Promise<T> {
   const { subject, signal, shouldRetry = isTransient } = options;
   const pauseMs = (error: unknown, failures: number): number => {
     if (signal.aborted || !shouldRetry(error)) throw error;
-    recordRetry(core, subject, error);
-    return retryBackoffMs(core.clock, failures);
+    recordRetry(context, subject, error);
+    return retryBackoffMs(context.clock, failures);
   };
-  return retry(core, { signal, pauseMs }, action);
+  return retry(context, { signal, pauseMs }, action);
 }

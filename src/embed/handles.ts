@@ -51,7 +51,7 @@ export abstract class Server extends EventTarget implements AsyncDisposable {
     const endpoints = options.endpoints ?? (options.tls ? this.endpoints : this.ownEndpoints);
     const client = new Client(clusterFile === undefined ? { ...options, endpoints } : { clusterFile, ...options });
     this.#clients.add(client);
-    client.core.closed.addEventListener('abort', () => this.#clients.delete(client));
+    client.clientContext.closed.addEventListener('abort', () => this.#clients.delete(client));
     return client;
   }
 

@@ -5,7 +5,7 @@ import { getHeader } from '../../src/client/wire/codec.ts';
 import { AlarmAction, AlarmType } from '../../src/proto/generated/enums.ts';
 
 export async function setAlarm(
-  { core: { calls } }: Client,
+  { clientContext: { calls } }: Client,
   type: 'NOSPACE' | 'CORRUPT',
   action: 'ACTIVATE' | 'DEACTIVATE',
 ): Promise<void> {

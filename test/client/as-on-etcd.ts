@@ -2,7 +2,7 @@
 import type { Client } from '../../src/client/client.ts';
 
 export function asOnEtcd(client: Client): Client {
-  const { calls } = client.core;
+  const { calls } = client.clientContext;
   const call = calls.call.bind(calls);
   calls.call = (name, request, ...rest) => call(name, withoutExtensions(request), ...rest);
   return client;

@@ -380,9 +380,9 @@ describe('after a restore of the keys', () => {
         recoveryRevision: (await other.put('x', '')).revision,
         recoveryTimeMs: BigInt(Math.floor(clock.wallMs())),
       };
-      for (const { core } of clients) {
-        const send = core.calls.call.bind(core.calls);
-        core.calls.call = async (...args) => ({ ...(await send(...args)), ...recovery });
+      for (const { clientContext } of clients) {
+        const send = clientContext.calls.call.bind(clientContext.calls);
+        clientContext.calls.call = async (...args) => ({ ...(await send(...args)), ...recovery });
       }
     };
   }

@@ -76,7 +76,7 @@ test.each([
     const first = await open();
     const instances = await Promise.all(Array.from({ length: 100 }, open));
     await first.schedule.close();
-    const spies = instances.map(({ client }) => vi.spyOn(client.core.calls, 'call'));
+    const spies = instances.map(({ client }) => vi.spyOn(client.clientContext.calls, 'call'));
     await wait(170_000);
     expect(runs).toEqual(['01 00:01', '01 00:02']);
     expect(spies.flatMap((spy) => spy.mock.calls).length).toBeLessThan(2 * 25);

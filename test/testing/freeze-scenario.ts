@@ -29,7 +29,7 @@ async function checkLeaseDuringFreeze(cluster: TestCluster, beforeMs: number, re
   // After more than half of the TTL, the remaining TTL has been checkpointed.
   await cluster.advance(beforeMs);
   const remainingMs = 10_000 - (nowMs() - sent.monotonicMs);
-  await client.core.calls.call('freeze', { forMs: BigInt(freezeMs) }, { kind: 'repeatable' });
+  await client.clientContext.calls.call('freeze', { forMs: BigInt(freezeMs) }, { kind: 'repeatable' });
   const frozenMs = nowMs();
   await cluster.advance('22s');
   if ((await client.count('k')) === 0) fail('L17', 'a lease expired during a freeze');

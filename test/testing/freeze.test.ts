@@ -10,7 +10,7 @@ test.each([1, 2])('a freeze preserves the remaining TTL across leader changes: s
 test('a freeze can be ended early, and lasts an hour at most', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const client = cluster.client();
-  const freeze = (forMs: bigint) => client.core.calls.call('freeze', { forMs }, { kind: 'repeatable' });
+  const freeze = (forMs: bigint) => client.clientContext.calls.call('freeze', { forMs }, { kind: 'repeatable' });
   await cluster.until(async () => {
     const { id } = await client.grant('2s');
     await freeze(60_000n);

@@ -12,7 +12,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../../proto/generated/messages.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
@@ -24,23 +24,23 @@ import { readerOf, restartIfCompacted } from './pages.ts';
 
 /** One call. Its requests share the timeout. */
 export class DataCall {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #plan: CallPlan;
   readonly #settings: CallSettings;
   readonly #server: Writer;
 
-  constructor(core: Core, plan: CallPlan, settings: CallSettings) {
-    this.#core = core;
+  constructor(context: ClientContext, plan: CallPlan, settings: CallSettings) {
+    this.#context = context;
     this.#plan = plan;
-    this.#settings = { deadline: Deadline.of(core, settings) };
+    this.#settings = { deadline: Deadline.of(context, settings) };
     this.#server = {
-      ...readerOf(core, this.#settings),
-      commit: (request) => core.calls.call('txn', request, plan, this.#settings),
+      ...readerOf(context, this.#settings),
+      commit: (request) => context.calls.call('txn', request, plan, this.#settings),
     };
   }
 
   range(request: Sparse<RangeRequest> & RangeOptions): Promise<RangeResponse> {
-    const send = (): Promise<RangeResponse> => this.#core.calls.call('range', request, this.#plan, this.#settings);
+    const send = (): Promise<RangeResponse> => this.#context.calls.call('range', request, this.#plan, this.#settings);
     if (!leavesOutLocks(request)) return send();
     const read = async (): Promise<RangeResponse> => this.correct(request, await send());
     return request.revision ? read() : restartIfCompacted(read);
@@ -48,7 +48,7 @@ export class DataCall {
 
   deleteRange(request: Sparse<DeleteRangeRequest> & RangeOptions): Promise<DeleteRangeResponse> {
     if (leavesOutLocks(request)) return deleteAroundLocks(this.#server, request);
-    return this.#core.calls.call('deleteRange', request, this.#plan, this.#settings);
+    return this.#context.calls.call('deleteRange', request, this.#plan, this.#settings);
   }
 
   async txn(request: Sparse<TxnRequest>): Promise<TxnResponse> {

@@ -2,7 +2,7 @@
  * Reads and writes keys. Reads are retried until their timeout. Writes are retried only if they are known not to have
  * been applied; otherwise the error has `mayHaveApplied`.
  */
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { LeasedTxns } from '../lease/leased-txn.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
@@ -33,35 +33,35 @@ export interface PutSettings extends CallSettings {
 }
 
 export class Kv {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #operations: Operations;
   /** Runs puts with `ttl`, which need a new lease. */
   readonly #leasedTxns: LeasedTxns;
 
-  constructor(core: Core, leasedTxns: LeasedTxns) {
-    this.#core = core;
+  constructor(context: ClientContext, leasedTxns: LeasedTxns) {
+    this.#context = context;
     this.#leasedTxns = leasedTxns;
-    this.#operations = new Operations(core.namespace);
+    this.#operations = new Operations(context.namespace);
   }
 
   async get<T>(key: KeyLike, options: ReadOptions<T> & CallSettings): Promise<KeyValue<T> | undefined> {
     const { request, read } = this.#operations.get(key, options);
-    return read(await this.#core.calls.call('range', request, readPlan(options), options));
+    return read(await this.#context.calls.call('range', request, readPlan(options), options));
   }
 
   async list<T>(range: KeyRange, options: ListOptions<T> & CallSettings): Promise<Listing<T>> {
     const { request, read } = this.#operations.list(range, options);
-    return read(await new DataCall(this.#core, readPlan(options), options).range(request));
+    return read(await new DataCall(this.#context, readPlan(options), options).range(request));
   }
 
   async count(range: KeyRange, options: ReadOptions & RangeOptions & CallSettings): Promise<number> {
     const { request, read } = this.#operations.count(range, options);
-    return read(await new DataCall(this.#core, readPlan(options), options).range(request));
+    return read(await new DataCall(this.#context, readPlan(options), options).range(request));
   }
 
   async *scan<T>(range: KeyRange, options: ScanOptions<T>): AsyncGenerator<KeyValue<T>, void, undefined> {
     const withLocks = options.withLocks === true;
-    for await (const page of listPages(this.#core, range, { ...options, withLocks })) yield* page.items;
+    for await (const page of listPages(this.#context, range, { ...options, withLocks })) yield* page.items;
   }
 
   async put<T>(key: KeyLike, value: T | ValueLike, options: PutOptions<T> & PutSettings): Promise<Written<T>> {
@@ -76,12 +76,12 @@ export class Kv {
       const putResponse = response.responses[0]?.responsePut;
       return read({ header: response.header, prevKv: putResponse?.prevKv ?? null });
     }
-    return read(await this.#core.calls.call('put', request, { kind: 'once' }, options));
+    return read(await this.#context.calls.call('put', request, { kind: 'once' }, options));
   }
 
   async delete<T>(range: KeyRange, options: DeleteOptions<T> & CallSettings): Promise<Deleted<T>> {
     const { request, read } = this.#operations.delete(range, options);
-    return read(await new DataCall(this.#core, { kind: 'once' }, options).deleteRange(request));
+    return read(await new DataCall(this.#context, { kind: 'once' }, options).deleteRange(request));
   }
 
   /** Ignores `compacted` on a retry, since an earlier attempt may have succeeded. */
@@ -90,7 +90,7 @@ export class Kv {
     const plan = { kind: 'repeatable', onAttempt: () => attempts++ } as const;
     try {
       const request = { revision: checkNonNegativeInt64(revision, 'revision'), physical };
-      await this.#core.calls.call('compact', request, plan, settings);
+      await this.#context.calls.call('compact', request, plan, settings);
     } catch (error) {
       if (!hasCode(error, 'compacted') || attempts < 2) throw error;
     }

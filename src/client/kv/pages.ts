@@ -2,7 +2,7 @@
  * Reads a range page by page at one revision: that of the first page, or a given one. Throws `compacted` if that
  * revision is compacted before the last page, as the remaining pages could only be read at another revision.
  */
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
@@ -34,7 +34,7 @@ const attemptsMax = 5;
  * those of locks unless `withLocks` is false.
  */
 export async function* listPages<T>(
-  core: Core,
+  context: ClientContext,
   range: KeyRange,
   options: ScanOptions<T>,
 ): AsyncGenerator<Page<T>, void, undefined> {
@@ -50,10 +50,10 @@ export async function* listPages<T>(
   if (!Number.isSafeInteger(pageSize) || pageSize < 1) {
     throw invalidArgument(`pageSize ${pageSize} is not a positive integer`);
   }
-  const decoding = decodeOptions(core.namespace, codec);
+  const decoding = decodeOptions(context.namespace, codec);
   const revision = checkNonNegativeInt64(requestedRevision, 'revision');
-  const request = { ...wireRange(range, core.namespace), limit: BigInt(pageSize), revision, keysOnly, serializable };
-  const reader = readerOf(core, settings);
+  const request = { ...wireRange(range, context.namespace), limit: BigInt(pageSize), revision, keysOnly, serializable };
+  const reader = readerOf(context, settings);
   const pages = leavesOutLocks({ ...request, withLocks })
     ? dataPages(reader, request)
     : wirePages(reader, request.key, (key) => ({ ...request, key }));
@@ -65,7 +65,7 @@ export async function* listPages<T>(
 type PageRequest = RequestOf<'range'>;
 type WirePages = AsyncGenerator<Pick<ResponseOf<'range'>, 'kvs'> & { readonly revision: bigint }, void, undefined>;
 
-export function readerOf({ calls }: Core, settings: CallSettings): Reader {
+export function readerOf({ calls }: ClientContext, settings: CallSettings): Reader {
   return {
     range: (request) =>
       calls.call('range', request, { kind: 'read', withoutLeader: request.serializable === true }, settings),
@@ -99,11 +99,11 @@ export async function* wirePages(
 }
 
 /** Reads a whole range at one revision. */
-export function listAll<T>(core: Core, range: KeyRange, options: ScanOptions<T>): Promise<Page<T>> {
+export function listAll<T>(context: ClientContext, range: KeyRange, options: ScanOptions<T>): Promise<Page<T>> {
   return restartIfCompacted(async () => {
     const items: KeyValue<T>[] = [];
     let revision = 0n;
-    for await (const page of listPages(core, range, options)) {
+    for await (const page of listPages(context, range, options)) {
       items.push(...page.items);
       revision = page.revision;
     }

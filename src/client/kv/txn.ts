@@ -5,7 +5,7 @@
 
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
 import { checkMethods, usageError } from '../arguments/check.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
@@ -89,19 +89,19 @@ interface Clauses {
  * else result.responses[0]?.text; // the holder
  */
 export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations = readonly []> {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #clauses: Clauses;
   #committed = false;
 
   /** @internal */
-  constructor(core: Core, clauses: Clauses = { compare: [], success: undefined, failure: undefined }) {
-    this.#core = core;
+  constructor(context: ClientContext, clauses: Clauses = { compare: [], success: undefined, failure: undefined }) {
+    this.#context = context;
     this.#clauses = clauses;
   }
 
   /** Adds conditions. All conditions from every call of `if` must hold. Without conditions, the `then` branch runs. */
   if(...conditions: readonly Condition[]): Txn<S, F> {
-    const compares = new Compares(this.#core.namespace);
+    const compares = new Compares(this.#context.namespace);
     const guards = conditions.flatMap((condition) =>
       typeof condition === 'function' ? condition(compares) : condition,
     );
@@ -112,7 +112,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
       );
     }
     const compare = [...this.#clauses.compare, ...guards.flatMap((guard) => guard.compare)];
-    return new Txn(this.#core, { ...this.#clauses, compare });
+    return new Txn(this.#context, { ...this.#clauses, compare });
   }
 
   /** Operations to run if the conditions hold. */
@@ -125,7 +125,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
       return this;
     }
     if (this.#clauses.success !== undefined) throw invalidArgument('then was already called');
-    return new Txn(this.#core, { ...this.#clauses, success: this.#buildBranch(build) });
+    return new Txn(this.#context, { ...this.#clauses, success: this.#buildBranch(build) });
   }
 
   /** Operations to run if a condition does not hold. */
@@ -135,7 +135,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
       throw usageError('a branch is a single function', 'txn.else((t) => [t.get(a), t.get(b)])');
     }
     if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');
-    return new Txn(this.#core, { ...this.#clauses, failure: this.#buildBranch(build) });
+    return new Txn(this.#context, { ...this.#clauses, failure: this.#buildBranch(build) });
   }
 
   /**
@@ -146,7 +146,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
     if (this.#committed) throw invalidArgument('the txn was already committed; build a new one');
     this.#committed = true;
     const { request, readOnly, read } = this.compiled();
-    return read(await new DataCall(this.#core, { kind: readOnly ? 'read' : 'once' }, settings).txn(request));
+    return read(await new DataCall(this.#context, { kind: readOnly ? 'read' : 'once' }, settings).txn(request));
   }
 
   /** @internal Returns the request and its response reader. Also used for nested transactions. */
@@ -169,7 +169,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
 
   #buildBranch(build: Branch<Made>): AnyOperations {
     if (typeof build === 'function') {
-      const operations = [build(new TxnOperations(this.#core))].flat();
+      const operations = [build(new TxnOperations(this.#context))].flat();
       if (operations.every((operation) => operation?.request !== undefined)) return operations;
     }
     throw usageError(
@@ -183,13 +183,13 @@ checkMethods(Txn.prototype, ['await txn.commit({ timeout, signal }?)']);
 
 /** Builds operations for a txn's `then` and `else`. The options are those of the client's methods of the same names. */
 export class TxnOperations {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #operations: Operations;
 
   /** @internal */
-  constructor(core: Core) {
-    this.#core = core;
-    this.#operations = new Operations(core.namespace);
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#operations = new Operations(context.namespace);
   }
 
   /** See `client.get`. */
@@ -236,7 +236,7 @@ export class TxnOperations {
   txn<S extends AnyOperations, F extends AnyOperations>(
     build: (inner: Txn) => Txn<S, F>,
   ): TxnOperation<TxnResult<S, F>> {
-    const { request, readOnly, read } = build(new Txn(this.#core)).compiled();
+    const { request, readOnly, read } = build(new Txn(this.#context)).compiled();
     return {
       request: { requestTxn: request },
       readOnly,

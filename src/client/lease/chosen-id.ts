@@ -4,7 +4,7 @@
  * and not after one that may have been applied.
  */
 
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { hasCode, LeaseError, wrapError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -13,14 +13,14 @@ import { formatLeaseName, type TrackedLease } from './tracked-lease.ts';
 
 export class ChosenIdRevoker {
   readonly #calls: LeaseCalls;
-  readonly #core: Core;
+  readonly #context: ClientContext;
   /** `inDoubt`: a request got no response. `ended`: a member has reported that the lease is gone. */
   #state: 'granted' | 'inDoubt' | 'ended' = 'granted';
   #pending: Promise<void> | undefined;
 
-  constructor(calls: LeaseCalls, core: Core) {
+  constructor(calls: LeaseCalls, context: ClientContext) {
     this.#calls = calls;
-    this.#core = core;
+    this.#context = context;
   }
 
   /** Records that a member has reported the end of the lease. */
@@ -38,7 +38,7 @@ export class ChosenIdRevoker {
 
   async #revoke(lease: TrackedLease, settings: CallSettings): Promise<void> {
     if (this.#state === 'ended') return;
-    const remainingMs = lease.remainingMs(this.#core.clock);
+    const remainingMs = lease.remainingMs(this.#context.clock);
     if (this.#state === 'granted' && remainingMs > 0) await this.#send(lease.id, remainingMs, settings);
     else if ((await this.#calls.timeToLive(lease.id, settings)).ttl !== -1n) throw unknownOwnerError(lease);
     this.onEnded();
@@ -46,7 +46,7 @@ export class ChosenIdRevoker {
 
   /** The request must not wait for a connection for longer than the lease lasts. */
   async #send(id: bigint, remainingMs: number, settings: CallSettings): Promise<void> {
-    const { signal, timeoutMs } = Deadline.of(this.#core, settings);
+    const { signal, timeoutMs } = Deadline.of(this.#context, settings);
     try {
       await this.#calls.revoke(id, { signal, timeout: Math.min(timeoutMs, remainingMs) });
     } catch (error) {

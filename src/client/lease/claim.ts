@@ -5,14 +5,14 @@ import { type KeyLike, toBytes, type ValueLike, wireKey } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import { getHeader } from '../wire/codec.ts';
-import { Lease, type LeaseContext, type LeaseOptions } from './lease.ts';
+import { Lease, type LeaseOptions, type LeaseParts } from './lease.ts';
 import type { LeasedTxns } from './leased-txn.ts';
 
 /** The options of `client.lease`, except that the ID is always random and the TTL always `exact`. */
 export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
 
 export async function claimKey(
-  context: LeaseContext & { readonly watchPool: WatchStreamPool },
+  parts: LeaseParts & { readonly watchPool: WatchStreamPool },
   txns: LeasedTxns,
   key: KeyLike,
   value: ValueLike,
@@ -20,7 +20,7 @@ export async function claimKey(
 ): Promise<Lease | undefined> {
   // The caller may reuse its buffer before the watch begins.
   const keyCopy = Uint8Array.from(toBytes(key));
-  const fullKey = wireKey(keyCopy, context.core.namespace);
+  const fullKey = wireKey(keyCopy, parts.context.namespace);
   const bytes = toBytes(value);
   const buildTxn = (lease: bigint) => ({
     compare: [keyHas(fullKey, 'createRevision', 0n)],
@@ -28,9 +28,9 @@ export async function claimKey(
   });
   const { response, granted } = await txns.run(ttl, buildTxn, settings);
   if (!response.succeeded) return undefined;
-  const lease = new Lease(context, granted, label);
+  const lease = new Lease(parts, granted, label);
   if (!lease.held()) throw withFlags(lease.signal.reason, { mayHaveApplied: true });
-  void revokeWhenKeyLost(lease, context.watchPool, keyCopy, getHeader(response).revision);
+  void revokeWhenKeyLost(lease, parts.watchPool, keyCopy, getHeader(response).revision);
   return lease;
 }
 

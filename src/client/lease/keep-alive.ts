@@ -3,7 +3,7 @@
  * latest response.
  */
 import { onAbort } from '../abort.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { durationMs, type LeaseIdLike, parseLeaseId } from '../values.ts';
@@ -23,14 +23,14 @@ const firstResponseTimeoutMsMin = 5_000;
 
 /** Keeps the lease alive from the first `next()` until the loop ends. Each loop gets its own iterator. */
 export function keepAlive(
-  core: Core,
+  context: ClientContext,
   renewer: Renewer,
   id: LeaseIdLike,
-  { signal, timeout = Math.max(firstResponseTimeoutMsMin, core.timeoutMs) }: CallSettings,
+  { signal, timeout = Math.max(firstResponseTimeoutMsMin, context.timeoutMs) }: CallSettings,
 ): AsyncIterable<Renewed> {
   const leaseId = parseLeaseId(id);
   const timeoutMs = durationMs(timeout, 'timeout');
-  return { [Symbol.asyncIterator]: () => new KeepAliveIterator(core, renewer, leaseId, timeoutMs, signal) };
+  return { [Symbol.asyncIterator]: () => new KeepAliveIterator(context, renewer, leaseId, timeoutMs, signal) };
 }
 
 interface PendingNext {
@@ -41,7 +41,7 @@ interface PendingNext {
 const done = { done: true, value: undefined } as const;
 
 class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, LeaseListener {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #renewer: Renewer;
   readonly #id: bigint;
   readonly #timeoutMs: number;
@@ -55,8 +55,14 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
   #end: { error: LeaseError | undefined } | undefined;
   #pending: PendingNext[] = [];
 
-  constructor(core: Core, renewer: Renewer, id: bigint, timeoutMs: number, signal: AbortSignal | undefined) {
-    this.#core = core;
+  constructor(
+    context: ClientContext,
+    renewer: Renewer,
+    id: bigint,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ) {
+    this.#context = context;
     this.#renewer = renewer;
     this.#id = id;
     this.#timeoutMs = timeoutMs;
@@ -101,7 +107,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     } else if (this.#hasResponse) {
       this.#finish(leaseLostError(name, loss));
     } else {
-      this.#finish(timeoutError(this.#core, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
+      this.#finish(timeoutError(this.#context, `no member responded within ${this.#timeoutMs} ms for ${name}`, cause));
     }
   }
 
@@ -147,15 +153,15 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
 
 /** Renews a lease once, on the stream that all renewals share. Rejects with `lease_not_found` if the lease is gone. */
 export async function keepAliveOnce(
-  core: Core,
+  context: ClientContext,
   renewer: Renewer,
   id: LeaseIdLike,
-  { signal, timeout = core.timeoutMs }: CallSettings,
+  { signal, timeout = context.timeoutMs }: CallSettings,
 ): Promise<Renewed> {
   const leaseId = parseLeaseId(id);
   const timeoutMs = durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
-  if (core.closed.aborted) throw closedError('the client');
+  if (context.closed.aborted) throw closedError('the client');
   const timeoutText = `${formatLeaseName(leaseId)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
     // Renewals are sent in numbered batches. One that was sent before this call does not count as its renewal.
@@ -177,20 +183,20 @@ export async function keepAliveOnce(
       },
       onLost({ reason, cause }: LeaseLoss): void {
         if (reason === 'closed') fail(closedError('the client'));
-        else if (reason === 'unreachable') fail(timeoutError(core, timeoutText, cause));
+        else if (reason === 'unreachable') fail(timeoutError(context, timeoutText, cause));
         else fail(new LeaseError('lease_not_found', `${formatLeaseName(leaseId)} not found`));
       },
     };
     // The client is open and the signal has not aborted, so `cleanUp` cannot run before these three constants are set.
     const tracked = renewer.track(leaseId, listener, { timeoutMs });
     const unsubscribe = onAbort(signal, () => fail(cancelledError(signal as AbortSignal, { mayHaveApplied: true })));
-    const timer = core.clock.after(timeoutMs, () => fail(timeoutError(core, timeoutText, renewer.lastError)));
+    const timer = context.clock.after(timeoutMs, () => fail(timeoutError(context, timeoutText, renewer.lastError)));
     renewer.renew(tracked);
   });
 }
 
-function timeoutError(core: Core, message: string, cause: LeaseError | undefined): LeaseError {
+function timeoutError(context: ClientContext, message: string, cause: LeaseError | undefined): LeaseError {
   if (cause?.retryable === false) return cause;
-  const text = cause === undefined ? core.explain(message) : `${message}: ${cause.message}`;
+  const text = cause === undefined ? context.explain(message) : `${message}: ${cause.message}`;
   return new LeaseError('timeout', text, { retryable: true, mayHaveApplied: true, cause });
 }

@@ -4,7 +4,7 @@
  */
 import { administrative } from '../../proto/administrative.ts';
 import { type Instant, readClocks } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { hasCode } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
@@ -61,18 +61,18 @@ interface RevokeOptions {
 }
 
 export class LeaseCalls {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #ids: LeaseIds;
   /** Set once the application has chosen an ID that is as large as a generated one, such as a hash. */
   #choosesLargeIds = false;
 
-  constructor(core: Core) {
-    this.#core = core;
-    this.#ids = new LeaseIds(core.clock, core.team);
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#ids = new LeaseIds(context.clock, context.team);
   }
 
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
-    const { calls, clock } = this.#core;
+    const { calls, clock } = this.#context;
     const newId = id === undefined ? this.newId() : parseLeaseId(id);
     if (id !== undefined && looksGenerated(newId)) this.#choosesLargeIds = true;
     const seconds = ttlSeconds(ttl);
@@ -115,7 +115,7 @@ export class LeaseCalls {
     const kind = (isUnique ?? this.#isUnique(ID)) ? 'repeatable' : 'once';
     const plan = { kind, isUrgent: true, onAttempt, ...(isAdministrative && { metadata: administrative }) } as const;
     try {
-      await this.#core.calls.call('leaseRevoke', { ID }, plan, settings);
+      await this.#context.calls.call('leaseRevoke', { ID }, plan, settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }
@@ -131,9 +131,9 @@ export class LeaseCalls {
 
   async timeToLive(id: LeaseIdLike, options: CallSettings & { readonly keys?: boolean } = {}): Promise<TimeToLive> {
     const { keys = false, ...settings } = options;
-    const { namespace } = this.#core;
+    const { namespace } = this.#context;
     const request = { ID: parseLeaseId(id), keys };
-    const response = await this.#core.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
+    const response = await this.#context.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
     return {
       id: response.ID,
       ttl: response.TTL,
@@ -144,7 +144,7 @@ export class LeaseCalls {
 
   /** Ids of all leases in the cluster. */
   async leases(settings: CallSettings = {}): Promise<readonly bigint[]> {
-    const response = await this.#core.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
+    const response = await this.#context.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
     return response.leases.map(({ ID }) => ID);
   }
 

@@ -3,13 +3,13 @@
  * user's handle.
  */
 import { checkMethods } from '../arguments/check.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, type KeyLike, type LeaseIdLike, parseLeaseId, type ValueLike } from '../values.ts';
 import { WatchStreamPool } from '../watch/stream-pool.ts';
 import { type ClaimOptions, claimKey } from './claim.ts';
 import { keepAlive, keepAliveOnce } from './keep-alive.ts';
-import { createLease, type Lease, type LeaseContext, type LeaseOptions } from './lease.ts';
+import { createLease, type Lease, type LeaseOptions, type LeaseParts } from './lease.ts';
 import { type Granted, type GrantOptions, LeaseCalls, type TimeToLive } from './lease-calls.ts';
 import { LeasedTxns } from './leased-txn.ts';
 import { Renewer } from './renewer.ts';
@@ -18,24 +18,24 @@ import type { Renewed } from './tracked-lease.ts';
 
 /** The base class of `Client`, with its lease methods. */
 export class LeaseClient {
-  /** @internal */ readonly core: Core;
+  /** @internal */ readonly clientContext: ClientContext;
   readonly #leaseCalls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
   /** @internal */ readonly watchPool: WatchStreamPool;
 
   /** @internal */
-  constructor(core: Core) {
-    this.core = core;
-    this.#leaseCalls = new LeaseCalls(core);
-    this.#renewer = new Renewer(core);
-    this.leasedTxns = new LeasedTxns(core, this.#leaseCalls);
-    this.watchPool = new WatchStreamPool(core);
+  constructor(context: ClientContext) {
+    this.clientContext = context;
+    this.#leaseCalls = new LeaseCalls(context);
+    this.#renewer = new Renewer(context);
+    this.leasedTxns = new LeasedTxns(context, this.#leaseCalls);
+    this.watchPool = new WatchStreamPool(context);
   }
 
   /** @internal The dependencies of a `Lease`. */
-  get leaseParts(): LeaseContext {
-    return { core: this.core, calls: this.#leaseCalls, renewer: this.#renewer };
+  get leaseParts(): LeaseParts {
+    return { context: this.clientContext, calls: this.#leaseCalls, renewer: this.#renewer };
   }
 
   /** Grants a lease and keeps it alive until it is closed, revoked, detached or lost; see `Lease`. */
@@ -71,12 +71,12 @@ export class LeaseClient {
    * ```
    */
   keepAlive(id: LeaseIdLike, settings: CallSettings = {}): AsyncIterable<Renewed> {
-    return keepAlive(this.core, this.#renewer, id, settings);
+    return keepAlive(this.clientContext, this.#renewer, id, settings);
   }
 
   /** Renews a lease once. Rejects with `lease_not_found` if it is gone. */
   keepAliveOnce(id: LeaseIdLike, settings: CallSettings = {}): Promise<Renewed> {
-    return keepAliveOnce(this.core, this.#renewer, id, settings);
+    return keepAliveOnce(this.clientContext, this.#renewer, id, settings);
   }
 
   /**
@@ -107,7 +107,7 @@ export class LeaseClient {
    *   log.warn({ id, remaining, keys: keys.map(String) }, 'expires soon');
    */
   scanLeases(options: ScanLeasesOptions = {}): AsyncGenerator<LeaseInfo, void, undefined> {
-    return scanLeases(this.core, options);
+    return scanLeases(this.clientContext, options);
   }
 }
 

@@ -8,7 +8,7 @@
 import { checkOnRead } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { elapsedMs, type Instant } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
@@ -60,20 +60,20 @@ export class LeaseLostEvent extends Event {
   }
 }
 
-export interface LeaseContext {
-  readonly core: Core;
+export interface LeaseParts {
+  readonly context: ClientContext;
   readonly calls: LeaseCalls;
   readonly renewer: Renewer;
 }
 
 /** Grants a lease and keeps it alive. */
-export async function createLease(context: LeaseContext, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
-  const deadline = Deadline.of(context.core, options);
-  const lease = new Lease(context, await context.calls.grant(ttl, { ...options, deadline }), label);
+export async function createLease(parts: LeaseParts, { ttl, label, ...options }: LeaseOptions): Promise<Lease> {
+  const deadline = Deadline.of(parts.context, options);
+  const lease = new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || deadline.timeoutMs === 0) return lease;
   // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The
   // whole TTL passed in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
-  return new Lease(context, await context.calls.grant(ttl, { ...options, deadline }), label);
+  return new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
 }
 
 /**
@@ -89,7 +89,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   readonly id: bigint;
   /** Granted TTL in **milliseconds**, unlike `Granted.ttl`, which is in seconds. */
   readonly ttl: number;
-  readonly #context: LeaseContext;
+  readonly #parts: LeaseParts;
   readonly #name: string;
   readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onReportedLost(loss) };
   #tracked: TrackedLease;
@@ -101,19 +101,19 @@ export class Lease extends EventTarget implements AsyncDisposable {
   #abort: AbortController | undefined;
 
   /** @internal Use `client.lease`. */
-  constructor(context: LeaseContext, { id, ttlMs, sent }: Granted, label?: string) {
+  constructor(parts: LeaseParts, { id, ttlMs, sent }: Granted, label?: string) {
     super();
     this.id = id;
     this.ttl = ttlMs;
-    this.#context = context;
+    this.#parts = parts;
     this.#name = formatLeaseName(id, label);
-    this.#revoker = context.calls.isGenerated(id) ? undefined : new ChosenIdRevoker(context.calls, context.core);
+    this.#revoker = parts.calls.isGenerated(id) ? undefined : new ChosenIdRevoker(parts.calls, parts.context);
     this.#tracked = this.#track(sent);
   }
 
   /** Whether the lease is still held. Checks the monotonic and wall clocks and sends no request. */
   held(): boolean {
-    return this.#loss === undefined && this.#context.renewer.held(this.#tracked);
+    return this.#loss === undefined && this.#parts.renewer.held(this.#tracked);
   }
 
   /**
@@ -133,7 +133,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /** Milliseconds until `signal` aborts if no further renewal succeeds; 0 once it has. */
   get remaining(): number {
-    return this.held() ? this.#tracked.remainingMs(this.#context.core.clock) : 0;
+    return this.held() ? this.#tracked.remainingMs(this.#parts.context.clock) : 0;
   }
 
   /** Why the lease is no longer held; undefined while it is. */
@@ -163,18 +163,18 @@ export class Lease extends EventTarget implements AsyncDisposable {
     settings: CallSettings = {},
   ): Promise<{ readonly revision: bigint }> {
     const hasCodec = 'encode' in codecOrSettings;
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const request = {
-      key: wireKey(key, core.namespace),
+      key: wireKey(key, context.namespace),
       value: encodeValue(value, hasCodec ? codecOrSettings : undefined),
       lease: this.id,
     };
     const plan = { kind: 'once', onAttempt: () => this.#assertHeld() } as const;
     try {
-      const response = await core.calls.call('put', request, plan, hasCodec ? settings : codecOrSettings);
+      const response = await context.calls.call('put', request, plan, hasCodec ? settings : codecOrSettings);
       return { revision: getHeader(response).revision };
     } catch (error) {
-      if (hasCode(error, 'lease_not_found')) this.#context.renewer.reportNotFound(this.#tracked);
+      if (hasCode(error, 'lease_not_found')) this.#parts.renewer.reportNotFound(this.#tracked);
       throw error;
     }
   }
@@ -184,13 +184,13 @@ export class Lease extends EventTarget implements AsyncDisposable {
     key: KeyLike,
     settings: CallSettings = {},
   ): Promise<{ readonly deleted: boolean; readonly revision: bigint }> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const request = {
       compare: this.guard(key).compare,
-      success: [{ requestDeleteRange: { key: wireKey(key, core.namespace) } }],
+      success: [{ requestDeleteRange: { key: wireKey(key, context.namespace) } }],
     };
     const plan = { kind: 'once', onAttempt: () => this.#assertHeld() } as const;
-    const response = await core.calls.call('txn', request, plan, settings);
+    const response = await context.calls.call('txn', request, plan, settings);
     return { deleted: response.succeeded, revision: getHeader(response).revision };
   }
 
@@ -200,7 +200,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
    */
   guard(key: KeyLike): Guard {
     this.#assertHeld();
-    return { compare: [keyHas(wireKey(key, this.#context.core.namespace), 'lease', this.id)] };
+    return { compare: [keyHas(wireKey(key, this.#parts.context.namespace), 'lease', this.id)] };
   }
 
   /** Stops renewing the lease without revoking it: its keys stay until its TTL runs out. `lost` is then `closed`. */
@@ -259,7 +259,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /** @internal Stops the renewals until `resume`. The lease must not be used meanwhile. */
   suspend(): void {
-    this.#context.renewer.untrack(this.#tracked, this.#listener);
+    this.#parts.renewer.untrack(this.#tracked, this.#listener);
   }
 
   /** @internal */
@@ -269,11 +269,11 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   #track(sent: Instant): TrackedLease {
     const { id, ttl } = this;
-    return this.#context.renewer.track(id, this.#listener, { confirmation: { sent, ttlMs: ttl }, timeoutMs: ttl });
+    return this.#parts.renewer.track(id, this.#listener, { confirmation: { sent, ttlMs: ttl }, timeoutMs: ttl });
   }
 
   #sendRevoke(settings: CallSettings): Promise<void> {
-    return this.#revoker?.revoke(this.#tracked, settings) ?? this.#context.calls.revoke(this.id, settings);
+    return this.#revoker?.revoke(this.#tracked, settings) ?? this.#parts.calls.revoke(this.id, settings);
   }
 
   #onReportedLost(loss: LeaseLoss): void {
@@ -282,7 +282,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   #release(reason: LostReason): void {
-    this.#context.renewer.untrack(this.#tracked, this.#listener);
+    this.#parts.renewer.untrack(this.#tracked, this.#listener);
     this.#onLost({ reason });
   }
 
@@ -296,8 +296,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   #measureTiming(): RenewalTiming {
-    const { core, renewer } = this.#context;
-    const renewedAgo = elapsedMs(core.clock, this.#tracked.sent ?? this.#tracked.since);
+    const { context, renewer } = this.#parts;
+    const renewedAgo = elapsedMs(context.clock, this.#tracked.sent ?? this.#tracked.since);
     return { renewedAgo, pausedFor: renewer.pausedMs(this.#tracked) };
   }
 

@@ -5,7 +5,7 @@
 
 import type { TxnRequest, TxnResponse } from '../../proto/generated/messages.ts';
 import { type Instant, readClocks } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -23,18 +23,18 @@ export interface LeasedTxnResult {
 type TxnBuilder = (lease: bigint) => Sparse<TxnRequest>;
 
 export class LeasedTxns {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #leaseCalls: LeaseCalls;
 
-  constructor(core: Core, calls: LeaseCalls) {
-    this.#core = core;
+  constructor(context: ClientContext, calls: LeaseCalls) {
+    this.#context = context;
     this.#leaseCalls = calls;
   }
 
   /** Like any write, the transaction is sent only once. */
   async run(ttl: Duration, buildTxn: TxnBuilder, settings: CallSettings): Promise<LeasedTxnResult> {
-    const deadline = Deadline.of(this.#core, settings);
-    const { calls, clock } = this.#core;
+    const deadline = Deadline.of(this.#context, settings);
+    const { calls, clock } = this.#context;
     const seconds = ttlSeconds(ttl);
     const ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
     const id = this.#leaseCalls.newId();
@@ -56,7 +56,7 @@ export class LeasedTxns {
     // Errors are ignored, because the lease expires if it is not revoked.
     const revoke = (): Promise<void> => this.#leaseCalls.revoke(granted.id, { deadline }).catch(() => undefined);
     try {
-      const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, { deadline });
+      const response = await this.#context.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, { deadline });
       if (!response.succeeded) await revoke();
       return { response, granted };
     } catch (error) {

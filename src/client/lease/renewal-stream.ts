@@ -8,7 +8,7 @@
 import { onAbort } from '../abort.ts';
 import { inBackground } from '../background.ts';
 import { readClocks, sleep } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import type { Features } from '../transport/features.ts';
@@ -54,7 +54,7 @@ interface StreamEnd {
 }
 
 export class RenewalStream {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #listener: RenewalStreamListener;
   #inFlight = new Map<bigint, RenewalBatch>();
   #batchCount = 0;
@@ -71,8 +71,8 @@ export class RenewalStream {
   /** When the current wait for a response began, in monotonic ms. */
   #waitingSinceMs = 0;
 
-  constructor(core: Core, listener: RenewalStreamListener) {
-    this.#core = core;
+  constructor(context: ClientContext, listener: RenewalStreamListener) {
+    this.#context = context;
     this.#listener = listener;
   }
 
@@ -123,7 +123,7 @@ export class RenewalStream {
   send(ids: readonly bigint[]): void {
     const active = this.#active;
     if (active === undefined) return;
-    const sent = readClocks(this.#core.clock);
+    const sent = readClocks(this.#context.clock);
     const batch: RenewalBatch = { number: ++this.#batchCount, sent };
     if (this.#inFlight.size === 0) this.#waitingSinceMs = sent.monotonicMs;
     for (const id of ids) this.#inFlight.set(id, batch);
@@ -163,7 +163,7 @@ export class RenewalStream {
       this.#inFlight = new Map();
       this.#listener.onBroken(unanswered, error);
       if (reason === 'unsupported') continue;
-      const { clock } = this.#core;
+      const { clock } = this.#context;
       const [ttlMs, remainingMs] = [this.#listener.shortestTtlMs(), this.#listener.leastRemainingMs()];
       await sleep(clock, reconnectBackoffMs(this.#failures++, ttlMs, clock.random(), remainingMs), signal);
     }
@@ -203,7 +203,7 @@ export class RenewalStream {
     };
     let stream: OpenStream;
     try {
-      stream = await this.#core.streams.open(select, sink, { timeoutMs: openTimeoutMs, signal });
+      stream = await this.#context.streams.open(select, sink, { timeoutMs: openTimeoutMs, signal });
     } catch (error) {
       return { error: error as LeaseError, reason: 'failed' };
     }
@@ -217,7 +217,7 @@ export class RenewalStream {
         this.#replaceAbandoned(stream.call);
         end(error);
       };
-      const shouldMove = (): boolean => isOutdated || this.#core.streams.shouldMove(stream.channel);
+      const shouldMove = (): boolean => isOutdated || this.#context.streams.shouldMove(stream.channel);
       this.#active = { ...stream, protocol, end, shouldMove, move, abandon };
       this.#full = false;
       this.#listener.onOpen();
@@ -228,7 +228,7 @@ export class RenewalStream {
     if (moved) return { error, reason: 'moved' };
     if (signal.aborted) return { error, reason: 'failed' };
     if (error.code === 'unimplemented' && protocol === batchProtocol) return { error, reason: 'unsupported' };
-    this.#core.streams.reportFailure(stream.channel, error);
+    this.#context.streams.reportFailure(stream.channel, error);
     return { error, reason: 'failed' };
   }
 
@@ -236,9 +236,9 @@ export class RenewalStream {
     try {
       this.#replaceAbandoned(undefined);
       this.#deliver(bytes, protocol, this.#inFlight);
-      if (this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
+      if (this.#active !== undefined) this.#context.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
-      this.#waitingSinceMs = this.#core.clock.monotonicMs();
+      this.#waitingSinceMs = this.#context.clock.monotonicMs();
       if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();
     } catch (error) {
       end(toLeaseError(error as CallFailure, 'write'));

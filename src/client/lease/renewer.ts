@@ -7,7 +7,7 @@
 
 import { onAbort } from '../abort.ts';
 import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import type { LeaseError } from '../errors.ts';
 import type { DeletionCause } from '../watch/causes.ts';
 import type { HeldKey } from '../watch/deletion.ts';
@@ -49,7 +49,7 @@ export interface RenewalPartner {
 
 export class Renewer {
   partner: RenewalPartner | undefined;
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #stream: RenewalStream;
   readonly #leases = new Map<bigint, TrackedLease>();
   readonly #schedule: Schedule;
@@ -66,15 +66,15 @@ export class Renewer {
   #closed = false;
   #lastError: LeaseError | undefined;
 
-  constructor(core: Core) {
-    this.#core = core;
-    this.#stream = new RenewalStream(core, this.#createStreamListener());
-    this.#schedule = new Schedule(core.clock);
-    this.#ready = new ReadyQueue(core.clock);
-    this.#timer = new WakeTimer(core.clock, (lateMs) => this.#tick(lateMs));
-    const { monotonicMs, wallMs } = readClocks(core.clock);
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#stream = new RenewalStream(context, this.#createStreamListener());
+    this.#schedule = new Schedule(context.clock);
+    this.#ready = new ReadyQueue(context.clock);
+    this.#timer = new WakeTimer(context.clock, (lateMs) => this.#tick(lateMs));
+    const { monotonicMs, wallMs } = readClocks(context.clock);
     this.#wallAheadMs = wallMs - monotonicMs;
-    onAbort(core.closed, () => this.#close());
+    onAbort(context.closed, () => this.#close());
   }
 
   /** The number of batches sent. A renewal requested now is satisfied only by the response to a later batch. */
@@ -89,7 +89,7 @@ export class Renewer {
 
   /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
   track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
-    const { clock } = this.#core;
+    const { clock } = this.#context;
     let existing = this.#leases.get(id);
     if (
       existing !== undefined &&
@@ -131,13 +131,13 @@ export class Renewer {
   /** Whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
   held(lease: TrackedLease): boolean {
     this.partner?.receive();
-    if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');
+    if (!lease.removed && lease.remainingMs(this.#context.clock) <= 0) this.#markLost(lease, 'unreachable');
     return !lease.removed;
   }
 
   /** Returns how long this process was paused or its machine suspended since the last renewal, or 0. */
   pausedMs({ sent, since }: TrackedLease): number {
-    const { clock } = this.#core;
+    const { clock } = this.#context;
     const start = sent ?? since;
     const suspendedMs = elapsedMs(clock, start) - (clock.monotonicMs() - start.monotonicMs);
     return Math.max(this.#timer.pausedMsSince(start.monotonicMs), suspendedMs > pauseThresholdMs ? suspendedMs : 0);
@@ -163,7 +163,7 @@ export class Renewer {
   #createStreamListener(): RenewalStreamListener {
     return {
       onOpen: () => {
-        spreadMissedRenewals(this.#ready, this.#schedule, this.#core.clock);
+        spreadMissedRenewals(this.#ready, this.#schedule, this.#context.clock);
         this.#flush();
         this.#scheduleTimer();
       },
@@ -194,7 +194,7 @@ export class Renewer {
 
   /** A lease that is gone before its safe deadline must have been revoked. */
   #notFoundReason(lease: TrackedLease): LostReason {
-    return lease.confirmed && lease.remainingMs(this.#core.clock) > 0 ? 'revoked' : 'expired';
+    return lease.confirmed && lease.remainingMs(this.#context.clock) > 0 ? 'revoked' : 'expired';
   }
 
   #onBroken(unanswered: Iterable<bigint>, error: LeaseError): void {
@@ -218,7 +218,7 @@ export class Renewer {
       const capacity = this.#stream.capacity();
       if (capacity === 0 || this.#ready.size === 0) break;
       const ids: bigint[] = [];
-      const sentMs = this.#core.clock.monotonicMs();
+      const sentMs = this.#context.clock.monotonicMs();
       for (let lease = this.#ready.take(); lease !== undefined; lease = this.#ready.take()) {
         // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
         if (!this.held(lease)) continue;
@@ -251,7 +251,7 @@ export class Renewer {
     this.#shortestTtl.change(previousTtlMs, ttlMs);
     this.#schedule.scheduleDeadlineCheck(lease);
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
-    else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#core.clock.random()));
+    else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
     this.#scheduleTimer();
   }
 
@@ -269,7 +269,7 @@ export class Renewer {
 
   #tick(lateMs: number): void {
     this.partner?.receive();
-    const { monotonicMs: nowMs, wallMs } = readClocks(this.#core.clock);
+    const { monotonicMs: nowMs, wallMs } = readClocks(this.#context.clock);
     this.#checkWallClock(wallMs - nowMs);
     this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     const postpone = lateMs > pauseThresholdMs && !this.#postponed;
@@ -311,7 +311,7 @@ export class Renewer {
       return;
     }
     const nextMs = Math.min(this.#schedule.nextMs(), this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY);
-    const nowMs = this.#core.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     this.#timer.schedule(Math.min(nextMs, nowMs + clockCheckIntervalMs));
   }
 
@@ -339,7 +339,7 @@ export class Renewer {
     this.#schedule.remove(lease);
     this.#shortestTtl.change(lease.ttlMs, 0);
     if (this.#leases.size > 0 || this.#closed) return;
-    this.#idleSinceMs = this.#core.clock.monotonicMs();
+    this.#idleSinceMs = this.#context.clock.monotonicMs();
     this.#timer.cancel();
     this.#scheduleTimer();
   }

@@ -4,7 +4,7 @@
  */
 
 import type { LeaseInfo as WireLease } from '../../proto/generated/messages.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
@@ -53,10 +53,10 @@ const fallbackConcurrency = 32;
 const empty = new Uint8Array();
 
 export async function* scanLeases(
-  core: Core,
+  context: ClientContext,
   { prefix, leftBelow, withoutKeys = false, keysMax = 10, ...settings }: ScanLeasesOptions,
 ): AsyncGenerator<LeaseInfo, void, undefined> {
-  const { namespace } = core;
+  const { namespace } = context;
   if (!Number.isSafeInteger(keysMax) || keysMax < 1) {
     throw invalidArgument(`keysMax ${keysMax} is not a positive integer`);
   }
@@ -65,10 +65,10 @@ export async function* scanLeases(
   const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };
   let after = 0n;
   do {
-    const page = await core.calls.callIfServed('leaseList', { ...request, after }, { kind: 'read' }, settings);
+    const page = await context.calls.callIfServed('leaseList', { ...request, after }, { kind: 'read' }, settings);
     if (page === undefined) {
       const keyPrefix = prefix === undefined ? undefined : concatBytes(namespace, toBytes(prefix));
-      return yield* scanIndividually(core, after, { keyPrefix, ...request }, settings);
+      return yield* scanIndividually(context, after, { keyPrefix, ...request }, settings);
     }
     for (const lease of page.leases) yield toLeaseInfo(lease, namespace);
     after = page.next;
@@ -99,27 +99,31 @@ interface LeaseFilter {
 
 /** The fallback for servers without the List RPC. TTLs are in whole seconds. */
 async function* scanIndividually(
-  core: Core,
+  context: ClientContext,
   after: bigint,
   { keyPrefix, leftBelowMs, withoutKeys, keysMax }: LeaseFilter,
   settings: CallSettings,
 ): AsyncGenerator<LeaseInfo, void, undefined> {
-  const { leases } = await core.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
+  const { leases } = await context.calls.call('leaseLeases', {}, { kind: 'read' }, settings);
   const ids = BigUint64Array.from(leases, ({ ID }) => BigInt.asUintN(64, ID)).sort();
   const remainingIds = ids.filter((id) => id > BigInt.asUintN(64, after));
   for (let from = 0; from < remainingIds.length; from += fallbackConcurrency) {
     const batch = Array.from(remainingIds.subarray(from, from + fallbackConcurrency), (id) => BigInt.asIntN(64, id));
-    for (const lease of await Promise.all(batch.map((id) => fetchLease(core, id, settings)))) {
+    for (const lease of await Promise.all(batch.map((id) => fetchLease(context, id, settings)))) {
       if (lease === undefined || (leftBelowMs > 0n && lease.leftMs >= leftBelowMs)) continue;
       const keys = keyPrefix === undefined ? lease.keys : lease.keys.filter((key) => hasPrefix(key, keyPrefix));
       if (withoutKeys ? lease.keys.length > 0 : keyPrefix !== undefined && keys.length === 0) continue;
-      yield toLeaseInfo({ ...lease, keys: keys.slice(0, Number(keysMax)) }, core.namespace);
+      yield toLeaseInfo({ ...lease, keys: keys.slice(0, Number(keysMax)) }, context.namespace);
     }
   }
 }
 
 /** Undefined if the lease is gone, or has a key that the user may not read. */
-async function fetchLease({ calls }: Core, id: bigint, settings: CallSettings): Promise<WireLease | undefined> {
+async function fetchLease(
+  { calls }: ClientContext,
+  id: bigint,
+  settings: CallSettings,
+): Promise<WireLease | undefined> {
   try {
     const request = { ID: id, keys: true };
     const { TTL, grantedTTL, keys } = await calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);

@@ -8,7 +8,7 @@
 
 import { inBackground } from '../background.ts';
 import { retryBackoffMs } from '../backoff.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { wrapError } from '../errors.ts';
 import { repeatInBackground } from '../repeat.ts';
 import { keyId } from '../values.ts';
@@ -29,13 +29,13 @@ export interface CheckedWaiter {
 type CreateRevisions = Map<string, bigint>;
 
 export class BlockerChecks {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #waiters = new Set<CheckedWaiter>();
   /** Ends the checks. Set while there are waiters. */
   #stop: AbortController | undefined;
 
-  constructor(core: Core) {
-    this.#core = core;
+  constructor(context: ClientContext) {
+    this.#context = context;
   }
 
   /** Checks the waiter until the returned function is called. */
@@ -45,7 +45,7 @@ export class BlockerChecks {
       this.#stop = new AbortController();
       const { signal } = this.#stop;
       const policy = { signal, backoffMs: retryBackoffMs, intervalMs: checkIntervalMs };
-      void inBackground(() => repeatInBackground(this.#core.clock, policy, () => this.#checkAll(signal)));
+      void inBackground(() => repeatInBackground(this.#context.clock, policy, () => this.#checkAll(signal)));
     }
     return () => {
       this.#waiters.delete(waiter);
@@ -83,7 +83,7 @@ export class BlockerChecks {
   async #read(keys: readonly Uint8Array[], created: CreateRevisions, signal: AbortSignal): Promise<void> {
     const success = keys.map((key) => ({ requestRange: { key, keysOnly: true } }));
     try {
-      const response = await this.#core.calls.call('txn', { success }, { kind: 'read', isUrgent: true }, { signal });
+      const response = await this.#context.calls.call('txn', { success }, { kind: 'read', isUrgent: true }, { signal });
       for (const [index, key] of keys.entries()) {
         created.set(keyId(key), firstKv(response, index)?.createRevision ?? 0n);
       }

@@ -1,10 +1,10 @@
 /** Tells a request for a lock which locks' callbacks it was made from, directly or through timers and promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 
 /** The callback of one acquired lock. */
 export interface CallbackScope {
-  readonly core: Core;
+  readonly context: ClientContext;
   /** The lock's key, including the client's namespace. */
   readonly key: Uint8Array;
   /** False once the callback has finished, or its lock was released or lost. */

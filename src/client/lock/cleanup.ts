@@ -7,7 +7,7 @@
 
 import { retryBackoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
 import { isRefusal, isTransient } from '../refusals.ts';
@@ -41,11 +41,11 @@ const rechecksMax = 10;
 const retriesWithoutSessionMax = 17;
 
 export class Cleanup {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #tracked = new Map<Uint8Array, Deletion>();
 
-  constructor(core: Core) {
-    this.#core = core;
+  constructor(context: ClientContext) {
+    this.#context = context;
   }
 
   /**
@@ -69,7 +69,7 @@ export class Cleanup {
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.#tracked.set(removal.key, removal);
     try {
-      const deadline = Deadline.of(this.#core, settings);
+      const deadline = Deadline.of(this.#context, settings);
       const found = await this.delete(removal, { deadline });
       await this.#finish(removal, { deadline });
       return found;
@@ -83,7 +83,7 @@ export class Cleanup {
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings, metadata?: Metadata): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
       // A member that refuses this write may still accept the deletion. After an outage, both are tried again.
-      await this.#core.calls
+      await this.#context.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
         .catch((error: unknown) => {
           if (isTransient(error) && !isRefusal(error)) throw error;
@@ -94,7 +94,7 @@ export class Cleanup {
       inDoubt = mayHaveApplied;
     };
     const plan = { kind: 'repeatable', isUrgent: true, onAttempt, metadata } as const;
-    const response = await this.#core.calls.call('txn', leaveTxn(key, token), plan, settings);
+    const response = await this.#context.calls.call('txn', leaveTxn(key, token), plan, settings);
     // A retry finds no key if an earlier, unanswered attempt has deleted it.
     return inDoubt || (response.responses[0]?.responseDeleteRange?.deleted ?? 0n) > 0n;
   }
@@ -104,7 +104,7 @@ export class Cleanup {
    * error is final, because the key would block its lock for as long as the session lasts.
    */
   async #retry(removal: Removal, failure: unknown): Promise<void> {
-    const { clock, closed } = this.#core;
+    const { clock, closed } = this.#context;
     const { handle } = removal;
     handle.discard();
     if (handle.session.held()) void handle.release();
@@ -131,7 +131,7 @@ export class Cleanup {
 
   async #recheck({ key, handle: { session } }: Removal): Promise<void> {
     for (let check = 0; check < rechecksMax; check++) {
-      await sleep(this.#core.clock, recheckMs * 2 ** check, session.signal);
+      await sleep(this.#context.clock, recheckMs * 2 ** check, session.signal);
       if (!session.held()) return;
       // A key that was created late has a different create revision, so no token is compared.
       await this.delete({ key, token: undefined }, { signal: session.signal }).catch(() => {});

@@ -16,7 +16,7 @@ import { type Duration, type KeyLike, toBytes, type ValueLike, type WireRange } 
 import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive } from './mode.ts';
 import { type Leader, observeLeaders, readLeader } from './observe.ts';
-import { Candidate, type QueueContext } from './queue.ts';
+import { Candidate, type QueueParts } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
 import type { Session } from './session.ts';
 import { Term } from './term.ts';
@@ -39,7 +39,7 @@ export type TermCallback = (term: Term) => unknown;
 
 /** A named election. Created by `client.election()`; sends no request until it is used. */
 export class Election {
-  readonly #context: QueueContext;
+  readonly #parts: QueueParts;
   readonly #sessions: ImplicitSessions;
   readonly #queue: WireRange;
   readonly #name: string;
@@ -48,10 +48,10 @@ export class Election {
   readonly #options: ElectionOptions;
 
   /** @internal */
-  constructor(context: QueueContext, sessions: ImplicitSessions, name: KeyLike, options: ElectionOptions) {
-    this.#context = context;
+  constructor(parts: QueueParts, sessions: ImplicitSessions, name: KeyLike, options: ElectionOptions) {
+    this.#parts = parts;
     this.#sessions = sessions;
-    this.#queue = queueRange(name, context.core.namespace);
+    this.#queue = queueRange(name, parts.context.namespace);
     this.#name = decodeUtf8(toBytes(name));
     this.#subject = `election ${JSON.stringify(this.#name)}`;
     this.#options = options;
@@ -95,12 +95,12 @@ export class Election {
    * aborts.
    */
   observe({ signal }: CampaignOptions = {}): Stoppable<Leader | undefined> {
-    return stoppable(signal, (stop) => observeLeaders(this.#context, this.#queue, this.#subject, stop));
+    return stoppable(signal, (stop) => observeLeaders(this.#parts, this.#queue, this.#subject, stop));
   }
 
   /** Returns the current leader, or undefined if there is none. */
   leader(settings: CallSettings = {}): Promise<Leader | undefined> {
-    return readLeader(this.#context.core, this.#queue, settings);
+    return readLeader(this.#parts.context, this.#queue, settings);
   }
 
   async *#terms(
@@ -113,7 +113,7 @@ export class Election {
     while (!stop.aborted) {
       let term: Term;
       try {
-        term = await retryOutages(this.#context.core, options, () => this.#acquireTerm(value, stop));
+        term = await retryOutages(this.#parts.context, options, () => this.#acquireTerm(value, stop));
       } catch (error) {
         if (stop.aborted) return;
         throw error;
@@ -143,12 +143,12 @@ export class Election {
   }
 
   #acquireTerm(value: Uint8Array, stop: AbortSignal): Promise<Term> {
-    const context = this.#context;
+    const parts = this.#parts;
     const options = { signal: stop, subject: this.#subject, isCampaign: true };
-    return Wait.run(context.core, options, async (wait) => {
+    return Wait.run(parts.context, options, async (wait) => {
       const handle = await this.#sessions.acquire(this.#options.session, this.#options.ttl, wait.signal);
-      const candidate = new Candidate(context, { queue: this.#queue, mode: exclusive, handle, value }, wait);
-      return new Term(context, await candidate.acquire(), stop);
+      const candidate = new Candidate(parts, { queue: this.#queue, mode: exclusive, handle, value }, wait);
+      return new Term(parts, await candidate.acquire(), stop);
     });
   }
 

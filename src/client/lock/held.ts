@@ -16,7 +16,7 @@ import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
 import { watchForDeletion } from '../watch/deletion.ts';
 import type { Subscription } from '../watch/subscription.ts';
-import type { AcquiredKey, QueueContext } from './queue.ts';
+import type { AcquiredKey, QueueParts } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
 
@@ -49,7 +49,7 @@ export class Held implements AsyncDisposable {
    */
   readonly token: bigint;
   /** @internal The state shared by a client's locks. */
-  protected readonly context: QueueContext;
+  protected readonly parts: QueueParts;
   /** @internal The lock's key in its queue. */
   readonly acquired: AcquiredKey;
   /** Why it is no longer held. The error of a release is created only if someone asks for it. */
@@ -81,22 +81,22 @@ export class Held implements AsyncDisposable {
   #deletionCause: DeletionCause | undefined;
 
   /** @internal Use `client.lock`. */
-  constructor(context: QueueContext, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
-    this.context = context;
+  constructor(parts: QueueParts, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
+    this.parts = parts;
     this.acquired = acquired;
-    this.key = withoutNamespace(acquired.key, context.core.namespace);
+    this.key = withoutNamespace(acquired.key, parts.context.namespace);
     this.token = acquired.token;
     this.#identity = identity;
     this.#lock = lock;
-    if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(context.core.clock);
+    if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(parts.context.clock);
     const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
     if (this.#ended === undefined) {
-      this.#stopThreadWatch = context.renewer.partner?.watchKey?.(acquired, (cause) => this.#onDeleted(cause));
+      this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (cause) => this.#onDeleted(cause));
     }
     if (watchDelayMs === undefined) this.#watchKey();
     else if (this.#ended === undefined) {
-      this.#watchTimer = context.core.clock.after(watchDelayMs, () => this.#watchKey());
+      this.#watchTimer = parts.context.clock.after(watchDelayMs, () => this.#watchKey());
     }
   }
 
@@ -206,7 +206,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Makes the lock pass on after `ms` from now. */
   startMaxHold(ms: number): void {
-    const { clock } = this.context.core;
+    const { clock } = this.parts.context;
     const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
     this.#maxHold = { ms, start: readClocks(clock), timer };
     this.#exceeded = new AbortController();
@@ -255,7 +255,7 @@ export class Held implements AsyncDisposable {
     if (this.hasExceededMaxHold) return await this[Symbol.asyncDispose]();
     const lastValue = this.#lostValue();
     if (lastValue !== undefined) {
-      await this.context.cleanup.delete({ ...this.acquired, lastValue }, settings).catch(() => {});
+      await this.parts.cleanup.delete({ ...this.acquired, lastValue }, settings).catch(() => {});
     }
   }
 
@@ -281,7 +281,7 @@ export class Held implements AsyncDisposable {
     const signal = this.#ended === undefined ? this.acquired.handle.session.signal : undefined;
     if (signal?.aborted === true) this.#lose('lease', lostError(signal));
     const maxHold = this.#maxHold;
-    if (maxHold !== undefined && elapsedMs(this.context.core.clock, maxHold.start) >= maxHold.ms) {
+    if (maxHold !== undefined && elapsedMs(this.parts.context.clock, maxHold.start) >= maxHold.ms) {
       this.exceedMaxHold(maxHold.ms);
     }
   }
@@ -300,14 +300,14 @@ export class Held implements AsyncDisposable {
     this.#watch?.close();
     this.#abort?.abort(this.#reason());
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
-    const duration = elapsedMs(this.context.core.clock, this.#acquiredAt);
+    const duration = elapsedMs(this.parts.context.clock, this.#acquiredAt);
     channels.hold.publish({ ...this.#lock, token: this.token, duration });
   }
 
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
     if (this.#ended !== undefined) return;
     this.#loss = error;
-    this.#wasHeldAtClose = this.context.core.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
+    this.#wasHeldAtClose = this.parts.context.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
     this.#end(error);
     this.#publishLoss(cause, error);
   }
@@ -326,21 +326,21 @@ export class Held implements AsyncDisposable {
 
   async #release(settings: CallSettings): Promise<void> {
     const lost = this.held() ? undefined : this.#reason();
-    const { core, cleanup } = this.context;
-    const start = readClocks(core.clock);
+    const { context, cleanup } = this.parts;
+    const start = readClocks(context.clock);
     const { remaining } = this.acquired.handle.session.lease;
     this.#end('released');
     if (lost !== undefined) {
       const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
       // After any other loss, the key is gone or the cluster is out of reach.
-      if (this.hasExceededMaxHold) await withinMs(core.clock, exceededRemovalMsMax, removal);
+      if (this.hasExceededMaxHold) await withinMs(context.clock, exceededRemovalMsMax, removal);
       throw this.#wasHeldAtClose ? releaseAfterCloseError(lost) : lost;
     }
     const removal = this.#isGivenUp ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
     const found = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
     // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
     // expired during a slow release, after the work had finished, which is not an error.
-    if (found || elapsedMs(core.clock, start) >= remaining) return;
+    if (found || elapsedMs(context.clock, start) >= remaining) return;
     const error = keyDeletedError();
     this.#publishLoss('deleted', error);
     throw error;
@@ -348,7 +348,7 @@ export class Held implements AsyncDisposable {
 
   async #retryRelease(settings: CallSettings): Promise<void> {
     this.#releaseFailed = false;
-    await this.context.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
+    await this.parts.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
   }
 
   #failRelease(error: unknown): never {
@@ -361,7 +361,7 @@ export class Held implements AsyncDisposable {
     this.#watchTimer = undefined;
     this.checkForLoss();
     if (this.#ended !== undefined) return;
-    this.#watch = watchForDeletion(this.context.watchPool, this.acquired, (cause) => this.#onDeleted(cause));
+    this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (cause) => this.#onDeleted(cause));
   }
 
   #onDeleted(cause: DeletionCause | undefined): void {

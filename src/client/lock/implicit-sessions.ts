@@ -8,7 +8,7 @@ import { inBackground } from '../background.ts';
 import { elapsedMs, type Timer } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import { keepAliveOnce } from '../lease/keep-alive.ts';
-import { createLease, type LeaseContext } from '../lease/lease.ts';
+import { createLease, type LeaseParts } from '../lease/lease.ts';
 import type { Granted } from '../lease/lease-calls.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
@@ -62,14 +62,14 @@ const idleMsMax = 10_000;
 const freshTtlFraction = 0.01;
 
 export class ImplicitSessions {
-  readonly #context: LeaseContext;
+  readonly #parts: LeaseParts;
   /** Both by TTL in ms. */
   readonly #active = new Map<number, ActiveSession>();
   readonly #idle = new Map<number, IdleLease>();
 
-  constructor(context: LeaseContext) {
-    this.#context = context;
-    onAbort(context.core.closed, () => {
+  constructor(parts: LeaseParts) {
+    this.#parts = parts;
+    onAbort(parts.context.closed, () => {
       for (const { revokeTimer } of this.#idle.values()) revokeTimer.cancel();
     });
   }
@@ -114,7 +114,7 @@ export class ImplicitSessions {
   #reuseIdle(ttlMs: number): ActiveSession | undefined {
     const idle = this.#idle.get(ttlMs);
     if (idle === undefined) return undefined;
-    const { core, renewer } = this.#context;
+    const { context, renewer } = this.#parts;
     const { session } = idle;
     const granted = session.lease.lastConfirmation;
     // The timer is late if the process was paused.
@@ -124,13 +124,13 @@ export class ImplicitSessions {
     session.lease.resume();
     const ready = Promise.resolve(session);
     const entry: ActiveSession = { ttlMs, ready, isReused: true, renewal: undefined, session, refCount: 0 };
-    if (elapsedMs(core.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
+    if (elapsedMs(context.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
       // A loss aborts the session's signal. After any other failure, the lease is still valid.
       const onSettled = (): void => {
         entry.renewal = undefined;
       };
       entry.stopRenewal = new AbortController();
-      entry.renewal = keepAliveOnce(core, renewer, granted.id, { signal: entry.stopRenewal.signal }).then(
+      entry.renewal = keepAliveOnce(context, renewer, granted.id, { signal: entry.stopRenewal.signal }).then(
         onSettled,
         onSettled,
       );
@@ -139,7 +139,7 @@ export class ImplicitSessions {
   }
 
   #grant(ttlMs: number): ActiveSession {
-    const ready = inBackground(() => createLease(this.#context, { ttl: ttlMs })).then((lease) => {
+    const ready = inBackground(() => createLease(this.#parts, { ttl: ttlMs })).then((lease) => {
       entry.session = new Session(lease);
       return entry.session;
     });
@@ -175,13 +175,13 @@ export class ImplicitSessions {
     const granted = session.lease.lastConfirmation;
     const idleMs = this.#remainingIdleMs(granted);
     if (!this.#forget(entry) || !session.held() || idleMs <= 0) return await session.close(settings);
-    const revokeTimer = this.#context.core.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
+    const revokeTimer = this.#parts.context.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
     this.#idle.set(entry.ttlMs, { session, revokeTimer });
     session.lease.suspend();
   }
 
   #remainingIdleMs({ sent, ttlMs }: Granted): number {
-    return Math.min(idleMsMax, idleTtlFraction * ttlMs - elapsedMs(this.#context.core.clock, sent));
+    return Math.min(idleMsMax, idleTtlFraction * ttlMs - elapsedMs(this.#parts.context.clock, sent));
   }
 
   #revokeIdle(ttlMs: number): void {
@@ -190,6 +190,6 @@ export class ImplicitSessions {
     idle.revokeTimer.cancel();
     this.#idle.delete(ttlMs);
     // If this fails, the lease expires.
-    inBackground(() => this.#context.calls.revoke(idle.session.id)).catch(() => {});
+    inBackground(() => this.#parts.calls.revoke(idle.session.id)).catch(() => {});
   }
 }

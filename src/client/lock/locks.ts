@@ -14,7 +14,7 @@ import { Held } from './held.ts';
 import { type HeldFor, HeldLocks } from './held-locks.ts';
 import type { ImplicitSessions } from './implicit-sessions.ts';
 import { exclusive, type Mode, semaphoreMode, shared } from './mode.ts';
-import { type AcquiredKey, Candidate, type QueueContext } from './queue.ts';
+import { type AcquiredKey, Candidate, type QueueParts } from './queue.ts';
 import { queueRange } from './queue-txns.ts';
 import type { Session } from './session.ts';
 import { acquireInOrder, sortNames } from './several-names.ts';
@@ -90,19 +90,19 @@ const watchDelayMs = 250;
 const enteringMax = 128;
 
 export class Locks {
-  readonly #context: QueueContext;
+  readonly #parts: QueueParts;
   readonly #sessions: ImplicitSessions;
   readonly #identity: Identity;
   /** The value of a key without a label of its own. */
   readonly #value: Uint8Array;
   readonly #entering: Limiter;
 
-  constructor(context: QueueContext, sessions: ImplicitSessions, label?: string) {
-    this.#context = context;
+  constructor(parts: QueueParts, sessions: ImplicitSessions, label?: string) {
+    this.#parts = parts;
     this.#sessions = sessions;
     this.#identity = { host: hostname(), pid: process.pid, label };
     this.#value = encodeIdentity(this.identify({}));
-    this.#entering = new Limiter(context.core.clock, enteringMax);
+    this.#entering = new Limiter(parts.context.clock, enteringMax);
   }
 
   /** Resolves to the callback's result, or else to the `Held` or `HeldLocks`. */
@@ -142,8 +142,10 @@ export class Locks {
     const locks = held instanceof Held ? [held] : held.locks;
     if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
     if (callback === undefined) return held;
-    const { core } = this.#context;
-    const scopes = locks.map((lock): CallbackScope => ({ core, key: lock.acquired.key, isHolding: () => lock.held() }));
+    const { context } = this.#parts;
+    const scopes = locks.map(
+      (lock): CallbackScope => ({ context, key: lock.acquired.key, isHolding: () => lock.held() }),
+    );
     // Not awaited, so that this call's variables are not kept for as long as the lock is held.
     return runInScopes(scopes, () => held.run(callback));
   }
@@ -151,7 +153,7 @@ export class Locks {
   async #acquireSeveral(call: LockCall, names: readonly string[]): Promise<HeldLocks | undefined> {
     const { options } = call;
     const deadline = this.#startDeadline(call);
-    const locks = await acquireInOrder(this.#context, sortNames(names), options.signal, (name, { signal, onGiveUp }) =>
+    const locks = await acquireInOrder(this.#parts, sortNames(names), options.signal, (name, { signal, onGiveUp }) =>
       this.#acquireOne({ ...this.#createRequest(call, name, deadline), options: { ...options, signal }, onGiveUp }),
     );
     return locks && new HeldLocks(locks);
@@ -159,14 +161,14 @@ export class Locks {
 
   #startDeadline({ options: { timeout, signal } }: LockCall): Deadline | undefined {
     const timeoutMs = parseTimeoutMs(timeout);
-    return timeoutMs === undefined ? undefined : new Deadline(this.#context.core.clock, timeoutMs, signal);
+    return timeoutMs === undefined ? undefined : new Deadline(this.#parts.context.clock, timeoutMs, signal);
   }
 
   /** Throws `invalid_argument`. */
   #createRequest({ kind, isTry, options }: LockCall, key: KeyLike, deadline: Deadline | undefined): LockRequest {
     const { limit }: Partial<SemaphoreOptions> = options;
     const name = decodeUtf8(toBytes(key));
-    const queue = queueRange(key, this.#context.core.namespace);
+    const queue = queueRange(key, this.#parts.context.namespace);
     const mode = kind === 'semaphore' ? semaphoreMode(limit) : kind === 'lock' ? exclusive : shared;
     const subject = `${kind} ${JSON.stringify(name)}`;
     return { kind, isTry, options, lock: { name, kind }, subject, queue, mode, deadline };
@@ -177,14 +179,14 @@ export class Locks {
     const pending = this.#waitFor(request);
     const acquired = await (channels.wait.hasSubscribers ? this.#observeWait(lock, pending) : pending);
     if (acquired !== undefined) {
-      return new Held(this.#context, acquired, { watchDelayMs, identity: this.identify(options), lock });
+      return new Held(this.#parts, acquired, { watchDelayMs, identity: this.identify(options), lock });
     }
     if (isTry) return undefined;
     throw new LeaseError('timeout', `${subject} is not free, and the timeout is 0`, { retryable: true });
   }
 
   async #observeWait(lock: LockMessage, pending: Promise<AcquiredKey | undefined>): Promise<AcquiredKey | undefined> {
-    const { clock } = this.#context.core;
+    const { clock } = this.#parts.context;
     const startMs = clock.monotonicMs();
     const [result] = await Promise.allSettled([pending]);
     const error = result.status === 'rejected' ? wrapError(result.reason) : undefined;
@@ -195,7 +197,7 @@ export class Locks {
 
   async #waitFor(request: LockRequest): Promise<AcquiredKey | undefined> {
     try {
-      return await Wait.run(this.#context.core, waitOptionsOf(request), (wait) =>
+      return await Wait.run(this.#parts.context, waitOptionsOf(request), (wait) =>
         wait.retry(() => this.#attempt(request, wait)),
       );
     } catch (error) {
@@ -221,7 +223,7 @@ export class Locks {
       const value = options.label === undefined ? this.#value : encodeIdentity(this.identify(options));
       const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
       const claimsSlot = request.kind === 'semaphore' && (options as SemaphoreOptions).slot === true;
-      candidate = new Candidate(this.#context, { queue, mode, handle, value, claimsSlot, onEntered, onGiveUp }, wait);
+      candidate = new Candidate(this.#parts, { queue, mode, handle, value, claimsSlot, onEntered, onGiveUp }, wait);
       return await (request.isTry || request.deadline?.totalMs === 0 ? candidate.tryAcquire() : candidate.acquire());
     } catch (error) {
       onEntered(isResponse(error));
@@ -232,11 +234,11 @@ export class Locks {
   }
 
   async #waitForPermit(wait: Wait): Promise<void> {
-    const { core } = this.#context;
-    const timeoutMs = wait.endsAtFailure ? core.timeoutMs : Number.POSITIVE_INFINITY;
+    const { context } = this.#parts;
+    const timeoutMs = wait.endsAtFailure ? context.timeoutMs : Number.POSITIVE_INFINITY;
     const { blockedBy } = wait;
-    wait.blockedBy ??= () => core.explain('earlier lock requests of this client have got no response yet');
-    await core.calls.waitForPermit(this.#entering, 1, new Deadline(core.clock, timeoutMs, wait.signal, false));
+    wait.blockedBy ??= () => context.explain('earlier lock requests of this client have got no response yet');
+    await context.calls.waitForPermit(this.#entering, 1, new Deadline(context.clock, timeoutMs, wait.signal, false));
     wait.blockedBy = blockedBy;
   }
 }

@@ -1,7 +1,7 @@
 /** Reads or observes the leader of an election. An observer tracks all candidates with a watch, to miss no leader. */
 
 import { isInQueue } from '../../proto/lock-key.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { decodeOptions, KeyValue } from '../kv/results.ts';
 import { isTransient } from '../refusals.ts';
@@ -10,7 +10,7 @@ import type { CallSettings } from '../transport/calls.ts';
 import { keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
 import { Watch } from '../watch/watch.ts';
-import type { QueueContext } from './queue.ts';
+import type { QueueParts } from './queue.ts';
 import { listCandidates, readOldest } from './queue-reads.ts';
 
 /** A leader, as other clients see it. */
@@ -26,9 +26,13 @@ export interface Leader {
 }
 
 /** Reads the current leader: the oldest candidate. */
-export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
-  const oldest = await readOldest(core, queue, settings);
-  return oldest && toLeader(new KeyValue(oldest, decodeOptions(core.namespace)));
+export async function readLeader(
+  context: ClientContext,
+  queue: WireRange,
+  settings: CallSettings,
+): Promise<Leader | undefined> {
+  const oldest = await readOldest(context, queue, settings);
+  return oldest && toLeader(new KeyValue(oldest, decodeOptions(context.namespace)));
 }
 
 function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
@@ -37,17 +41,19 @@ function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
 
 /** Yields the current leader, then each change. Ends when `stop` aborts. Throws on a permanent error. */
 export async function* observeLeaders(
-  { core, watchPool }: QueueContext,
+  { context, watchPool }: QueueParts,
   queue: WireRange,
   subject: string,
   stop: AbortSignal,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
-  const range = { prefix: withoutNamespace(queue.key, core.namespace) };
-  const candidates = new Candidates(queue, core.namespace);
+  const range = { prefix: withoutNamespace(queue.key, context.namespace) };
+  const candidates = new Candidates(queue, context.namespace);
   try {
     const options = { subject, signal: stop, shouldRetry: shouldListAgain };
-    const { kvs, revision } = await retryOutages(core, options, () => listCandidates(core, queue, { signal: stop }));
-    candidates.reset(kvs.map((kv) => new KeyValue(kv, decodeOptions(core.namespace))));
+    const { kvs, revision } = await retryOutages(context, options, () =>
+      listCandidates(context, queue, { signal: stop }),
+    );
+    candidates.reset(kvs.map((kv) => new KeyValue(kv, decodeOptions(context.namespace))));
     yield* candidates.takeUnread();
     await using watch = new Watch(watchPool, range, { from: revision + 1n, signal: stop });
     for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
@@ -55,7 +61,7 @@ export async function* observeLeaders(
       yield* candidates.takeUnread();
     }
   } catch (error) {
-    if (!stop.aborted || core.closed.aborted) throw error;
+    if (!stop.aborted || context.closed.aborted) throw error;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Finds the requests that wait for a lock whose callback made them, and that therefore can never be admitted. */
 
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { hasPrefix, withoutNamespace } from '../values.ts';
@@ -20,12 +20,12 @@ export interface OwnLockWait {
 
 /** The waits of one client that were made by the callback of a lock with the same name. */
 export class OwnLockWaits {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   /** For each wait, the callbacks that made it. */
   readonly #waits = new Set<readonly CallbackScope[]>();
 
-  constructor(core: Core) {
-    this.#core = core;
+  constructor(context: ClientContext) {
+    this.#context = context;
   }
 
   /** Must be called in the asynchronous context of the request. Returns undefined if no such callback made it. */
@@ -41,7 +41,7 @@ export class OwnLockWaits {
       const reason = explain();
       if (reason !== undefined) reject(reason);
     };
-    const timer = this.#core.clock.after(callbackGraceMs, rejectIfBlocked, 'background');
+    const timer = this.#context.clock.after(callbackGraceMs, rejectIfBlocked, 'background');
     const close = (): void => {
       timer.cancel();
       this.#waits.delete(scopes);
@@ -53,7 +53,7 @@ export class OwnLockWaits {
     const { queue, mode } = queueKey;
     // Another client's callback counts only if its key was read, which shows that it uses the same cluster.
     const isHolding = (scope: CallbackScope): boolean =>
-      (scope.core === this.#core || monitor.isAtFront(scope.key)) && scope.isHolding();
+      (scope.context === this.#context || monitor.isAtFront(scope.key)) && scope.isHolding();
     const hasOwnMode = ({ key }: CallbackScope): boolean =>
       mode !== exclusive && isDirectlyUnder(queue, key) && hasPrefix(key, tagRange(queue, mode.tag).key);
     const holding = scopes.filter(isHolding);
@@ -66,7 +66,7 @@ export class OwnLockWaits {
   }
 
   #describe({ key }: CallbackScope): string {
-    const quoted = escapeControls(JSON.stringify(decodeUtf8(withoutNamespace(key, this.#core.namespace))));
+    const quoted = escapeControls(JSON.stringify(decodeUtf8(withoutNamespace(key, this.#context.namespace))));
     const remedy =
       'locks are not reentrant, so pass the held lock to the inner function, or acquire it after the callback';
     return `it waits for the key ${quoted}, which is held by the callback that requested it; ${remedy}`;

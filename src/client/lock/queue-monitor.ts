@@ -17,7 +17,7 @@
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { onAbort } from '../abort.ts';
 import { inBackground } from '../background.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
 import { formatParticipants } from '../listing/format.ts';
 import { decodeIdentity } from '../listing/identity.ts';
@@ -48,8 +48,8 @@ interface Waiter extends QueuedRequest {
   ownWatch: Watch | undefined;
 }
 
-interface MonitorContext {
-  readonly core: Core;
+interface MonitorParts {
+  readonly context: ClientContext;
   readonly watchPool: WatchStreamPool;
   readonly blockerChecks: BlockerChecks;
 }
@@ -71,11 +71,11 @@ const cycleEnded = 'the cycle has ended';
 
 /** The monitors of one client. Each exists while it has waiters. */
 export class QueueMonitors {
-  readonly #context: MonitorContext;
+  readonly #parts: MonitorParts;
   readonly #monitors = new Map<string, QueueMonitor>();
 
-  constructor(context: MonitorContext) {
-    this.#context = context;
+  constructor(parts: MonitorParts) {
+    this.#parts = parts;
   }
 
   hasWaiters(queue: WireRange): boolean {
@@ -85,7 +85,7 @@ export class QueueMonitors {
   /** Call `waitForAdmission` on the result at once. */
   of(queue: WireRange): QueueMonitor {
     const id = keyId(queue.key);
-    const monitor = this.#monitors.get(id) ?? new QueueMonitor(this.#context, queue, () => this.#monitors.delete(id));
+    const monitor = this.#monitors.get(id) ?? new QueueMonitor(this.#parts, queue, () => this.#monitors.delete(id));
     this.#monitors.set(id, monitor);
     return monitor;
   }
@@ -96,7 +96,7 @@ export class QueueMonitor {
   confirmedMs = Number.NEGATIVE_INFINITY;
   /** The error of the last read, if it failed. */
   failure: LeaseError | undefined;
-  readonly #context: MonitorContext;
+  readonly #parts: MonitorParts;
   readonly #queue: WireRange;
   readonly #onEmpty: () => void;
   /** By `#id`. */
@@ -115,8 +115,8 @@ export class QueueMonitor {
   #cycle: Cycle | undefined;
   #isRunning = false;
 
-  constructor(context: MonitorContext, queue: WireRange, onEmpty: () => void) {
-    this.#context = context;
+  constructor(parts: MonitorParts, queue: WireRange, onEmpty: () => void) {
+    this.#parts = parts;
     this.#queue = queue;
     this.#onEmpty = onEmpty;
   }
@@ -165,7 +165,7 @@ export class QueueMonitor {
       front.slice(0, end < 0 ? undefined : end).map(({ value, lease }) => ({ ...decodeIdentity(value), lease })),
     );
     if (this.#cycle?.phase === 'near') return `it is held by ${holders}`;
-    const agoMs = Math.round(this.#context.core.clock.monotonicMs() - this.#frontReadMs);
+    const agoMs = Math.round(this.#parts.context.clock.monotonicMs() - this.#frontReadMs);
     return `earlier requests were still in its queue; ${agoMs} ms ago it was held by ${holders}`;
   }
 
@@ -223,7 +223,7 @@ export class QueueMonitor {
   }
 
   async #read({ oldest, stop: { signal } }: Cycle): Promise<QueueView> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
     // The list covers the holders, the places that count as near, and this client's other waiters behind them.
     const length =
@@ -232,11 +232,11 @@ export class QueueMonitor {
       if (isTransient(error)) this.failure = error;
       return isTransient(error);
     };
-    const view = await retryOutages(core, { subject: oldest.subject, signal, shouldRetry }, () =>
-      readQueue(core, oldest, length, signal),
+    const view = await retryOutages(context, { subject: oldest.subject, signal, shouldRetry }, () =>
+      readQueue(context, oldest, length, signal),
     );
     this.failure = undefined;
-    this.confirmedMs = core.clock.monotonicMs();
+    this.confirmedMs = context.clock.monotonicMs();
     return view;
   }
 
@@ -313,9 +313,9 @@ export class QueueMonitor {
    * without knowing it. So these keys are also read periodically, and the cycle ends if one is missing (V14).
    */
   #checkBlockers({ revision, stop }: Cycle, blockers: readonly Uint8Array[]): void {
-    const { core, blockerChecks } = this.#context;
+    const { context, blockerChecks } = this.#parts;
     const onChecked = (isBlocked: boolean): void => {
-      if (isBlocked) this.confirmedMs = core.clock.monotonicMs();
+      if (isBlocked) this.confirmedMs = context.clock.monotonicMs();
       else stop.abort(cycleEnded);
     };
     onAbort(stop.signal, blockerChecks.add({ blockers, revision, onChecked }));
@@ -336,7 +336,7 @@ export class QueueMonitor {
   }
 
   #watch(range: KeyRange, afterRevision: bigint, signal: AbortSignal | undefined): Watch {
-    return new Watch(this.#context.watchPool, range, { from: afterRevision + 1n, only: 'delete', signal });
+    return new Watch(this.#parts.watchPool, range, { from: afterRevision + 1n, only: 'delete', signal });
   }
 
   #admit(waiter: Waiter, revisions: Revisions): void {
@@ -371,7 +371,7 @@ export class QueueMonitor {
   }
 
   #stripNamespace(key: Uint8Array): Uint8Array {
-    return withoutNamespace(key, this.#context.core.namespace);
+    return withoutNamespace(key, this.#parts.context.namespace);
   }
 }
 

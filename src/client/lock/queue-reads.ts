@@ -6,7 +6,7 @@
  */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { sortFields } from '../kv/operations.ts';
 import { readerOf, restartIfCompacted, wirePages } from '../kv/pages.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -50,7 +50,7 @@ export interface QueueView extends Predecessors {
  * keys count as older.
  */
 export async function readQueue(
-  core: Core,
+  context: ClientContext,
   candidate: QueueKey & { readonly token: bigint | undefined },
   frontLength: number,
   signal: AbortSignal,
@@ -63,14 +63,14 @@ export async function readQueue(
   ].filter(({ limit }) => limit > 0n);
   const oldest = frontLength === 0 ? [] : [{ ...oldestFirst, ...queue, limit: BigInt(frontLength) }];
   const success = [{ key }, ...[...nearest, ...oldest].map((range) => onlyCandidates(queue, range))].map(toRangeOp);
-  const response = await core.calls.call('txn', { success }, { kind: 'read', isUrgent: true }, { signal });
+  const response = await context.calls.call('txn', { success }, { kind: 'read', isUrgent: true }, { signal });
   const lists = response.responses.slice(1).map(({ responseRange }) => responseRange?.kvs ?? []);
   if (lists.every((kvs) => kvs.every((kv) => isCandidate(queue, kv)))) {
     const hasMore = response.responses[1 + nearest.length]?.responseRange?.more ?? true;
     const front = toFront(lists[nearest.length] ?? [], hasMore, getHeader(response).revision);
     return toView(candidate, firstKv(response, 0), lists.slice(0, nearest.length).flat(), front);
   }
-  const { kvs, revision } = await listCandidates(core, queue, { signal });
+  const { kvs, revision } = await listCandidates(context, queue, { signal });
   const own = kvs.find((kv) => Buffer.compare(kv.key, key) === 0);
   return toView(candidate, own, kvs, toFront(kvs.slice(0, frontLength), kvs.length > frontLength, revision));
 }
@@ -102,20 +102,24 @@ function toView(
 }
 
 /** Reads the oldest candidate. */
-export async function readOldest(core: Core, queue: WireRange, settings: CallSettings): Promise<KeyValue | undefined> {
+export async function readOldest(
+  context: ClientContext,
+  queue: WireRange,
+  settings: CallSettings,
+): Promise<KeyValue | undefined> {
   const request = onlyCandidates(queue, { ...oldestFirst, ...queue, limit: 1n });
-  const [oldest] = (await core.calls.call('range', request, { kind: 'read' }, settings)).kvs;
+  const [oldest] = (await context.calls.call('range', request, { kind: 'read' }, settings)).kvs;
   if (oldest === undefined || isCandidate(queue, oldest)) return oldest;
-  return (await listCandidates(core, queue, settings)).kvs[0];
+  return (await listCandidates(context, queue, settings)).kvs[0];
 }
 
 /** Reads all candidates. */
-export function listCandidates(core: Core, queue: WireRange, settings: CallSettings): Promise<Front> {
+export function listCandidates(context: ClientContext, queue: WireRange, settings: CallSettings): Promise<Front> {
   const requestFrom = (key: Uint8Array): Range => onlyCandidates(queue, { ...queue, key, limit: pageSize });
   return restartIfCompacted(async () => {
     const kvs: KeyValue[] = [];
     let revision = 0n;
-    for await (const page of wirePages(readerOf(core, settings), queue.key, requestFrom)) {
+    for await (const page of wirePages(readerOf(context, settings), queue.key, requestFrom)) {
       kvs.push(...page.kvs.filter((kv) => isCandidate(queue, kv)));
       revision = page.revision;
     }

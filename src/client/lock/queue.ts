@@ -10,7 +10,7 @@
 
 import { onAbort, unlessAborted } from '../abort.ts';
 import type { Timer } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import type { Renewer } from '../lease/renewer.ts';
 import type { WireRange } from '../values.ts';
@@ -36,9 +36,9 @@ import { claimSlot } from './slot.ts';
 import { lostError, type Wait } from './wait.ts';
 
 /** Shared by all locks and elections of a client. */
-export interface QueueContext {
+export interface QueueParts {
   readonly renewer: Renewer;
-  readonly core: Core;
+  readonly context: ClientContext;
   readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
   readonly monitors: QueueMonitors;
@@ -72,7 +72,7 @@ export interface CandidateOptions {
 
 /** A single attempt to acquire a lock or win an election. */
 export class Candidate {
-  readonly #context: QueueContext;
+  readonly #parts: QueueParts;
   readonly #wait: Wait;
   readonly #handle: SessionHandle;
   readonly #value: Uint8Array;
@@ -89,9 +89,9 @@ export class Candidate {
   #monitor: QueueMonitor | undefined;
   #giveUpTimer: Timer | undefined;
 
-  constructor(context: QueueContext, options: CandidateOptions, wait: Wait) {
+  constructor(parts: QueueParts, options: CandidateOptions, wait: Wait) {
     const { queue, mode, value, handle, claimsSlot = false, onEntered, onGiveUp } = options;
-    this.#context = context;
+    this.#parts = parts;
     this.#wait = wait;
     this.#handle = handle;
     this.#value = value;
@@ -111,7 +111,7 @@ export class Candidate {
   /** Enters the queue and waits until it is admitted. */
   async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
-      const isBehindWaiter = this.#context.monitors.hasWaiters(this.#queueKey.queue);
+      const isBehindWaiter = this.#parts.monitors.hasWaiters(this.#queueKey.queue);
       // Both conditions keep a semaphore out of a queue that has another limit. Any key in the compared range fails
       // them, even one that is no candidate's. If only such keys were found (`undecided`), this enters without a
       // condition.
@@ -160,7 +160,7 @@ export class Candidate {
       const result = await action(stop.signal);
       if (this.#claimsSlot && result !== undefined) {
         const holder = { ...this.#queueKey, ...result, value: this.#value };
-        this.#slot = await claimSlot(this.#context.core, holder, this.#wait, stop.signal);
+        this.#slot = await claimSlot(this.#parts.context, holder, this.#wait, stop.signal);
       }
       // A lease that was idle has only part of its TTL left, so the caller gets the lock only after its pending
       // renewal.
@@ -183,7 +183,7 @@ export class Candidate {
    * read gets a whole TTL to succeed, or the client's timeout if that is longer.
    */
   #startGiveUpTimer(sinceMs: number): void {
-    const { clock, timeoutMs } = this.#context.core;
+    const { clock, timeoutMs } = this.#parts.context;
     const { session } = this.#handle;
     const limitMs = checkIntervalMs + Math.max(session.ttl, timeoutMs);
     this.#giveUpTimer = clock.after(Math.ceil(sinceMs + limitMs - clock.monotonicMs()), () => {
@@ -220,13 +220,13 @@ export class Candidate {
       void this.#leave();
       throw lostError(ended);
     }
-    this.#context.cleanup.untrack(key);
+    this.#parts.cleanup.untrack(key);
     return { key, token, modRevision, revision, createInDoubt: this.#createInDoubt, handle, slot: this.#slot };
   }
 
   /** Leaves the queue and releases the session handle. Never rejects. */
   async #leave(): Promise<void> {
-    const { cleanup } = this.#context;
+    const { cleanup } = this.#parts;
     const removal = {
       key: this.#queueKey.key,
       token: undefined,
@@ -241,11 +241,11 @@ export class Candidate {
   }
 
   async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry | Refusal> {
-    const { core, cleanup } = this.#context;
+    const { context, cleanup } = this.#parts;
     const onAttempt = (inDoubt: boolean): void => {
       this.#createInDoubt ||= inDoubt;
       cleanup.track(this.#queueKey.key);
-      if (this.#giveUpTimer === undefined) this.#startGiveUpTimer(core.clock.monotonicMs());
+      if (this.#giveUpTimer === undefined) this.#startGiveUpTimer(context.clock.monotonicMs());
     };
     const onFailure = (error: unknown): never => {
       this.#createInDoubt ||= !(error instanceof LeaseError) || error.mayHaveApplied;
@@ -253,7 +253,7 @@ export class Candidate {
     };
     const request = enterTxn(this.#queueKey, this.#handle.session.id, this.#value, when);
     const response = await this.#wait.retry(
-      () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }).catch(onFailure),
+      () => context.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }).catch(onFailure),
       signal,
     );
     this.#onEntered?.();
@@ -263,7 +263,7 @@ export class Candidate {
   }
 
   async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
-    const { monitors, ownLockWaits } = this.#context;
+    const { monitors, ownLockWaits } = this.#parts;
     const queueKey = this.#queueKey;
     const wait = this.#wait;
     const monitor = monitors.of(queueKey.queue);
@@ -281,6 +281,6 @@ export class Candidate {
   }
 
   #read(token: bigint | undefined, signal: AbortSignal): Promise<QueueView> {
-    return this.#wait.retry(() => readQueue(this.#context.core, { ...this.#queueKey, token }, 0, signal), signal);
+    return this.#wait.retry(() => readQueue(this.#parts.context, { ...this.#queueKey, token }, 0, signal), signal);
   }
 }

@@ -2,7 +2,7 @@
 
 import { hasCode, LeaseError } from '../errors.ts';
 import { listAll, listPages } from '../kv/pages.ts';
-import type { LeaseContext } from '../lease/lease.ts';
+import type { LeaseParts } from '../lease/lease.ts';
 import { addHeld, type HoldTimesReader } from '../listing/held.ts';
 import { addRemaining, type LockInfo, readQueues } from '../listing/read.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -23,16 +23,17 @@ interface ScanPlan {
 }
 
 export async function* scanLocks(
-  { core, calls }: LeaseContext,
+  { context, calls }: LeaseParts,
   { prefix = '', pageSize, signal, timeout }: ScanLocksOptions,
   { isLocal = false, withoutHeld = false }: ScanPlan = {},
 ): AsyncGenerator<LockInfo, void, undefined> {
   const settings = { signal, timeout };
   const reading = { ...settings, serializable: isLocal };
   const pages = readQueues({
-    pages: listPages<Uint8Array>(core, { prefix }, { ...reading, pageSize, keysOnly: true }),
+    pages: listPages<Uint8Array>(context, { prefix }, { ...reading, pageSize, keysOnly: true }),
     prefixLength: toBytes(prefix).length,
-    read: async (from, to, revision) => (await listAll<Uint8Array>(core, { from, to }, { ...reading, revision })).items,
+    read: async (from, to, revision) =>
+      (await listAll<Uint8Array>(context, { from, to }, { ...reading, revision })).items,
   });
   const readRemainingMs = async (lease: bigint): Promise<number | undefined> => {
     try {
@@ -43,11 +44,11 @@ export async function* scanLocks(
     }
   };
   const readHoldTimes: HoldTimesReader = async (participants) => {
-    const holders = participants.map(({ key, token }) => ({ key: concatBytes(core.namespace, key), token }));
+    const holders = participants.map(({ key, token }) => ({ key: concatBytes(context.namespace, key), token }));
     const plan = { kind: 'read', withoutLeader: isLocal } as const;
     try {
       return (
-        (await core.calls.callIfServed('holdTimes', { holders, serializable: isLocal }, plan, settings))?.times ?? []
+        (await context.calls.callIfServed('holdTimes', { holders, serializable: isLocal }, plan, settings))?.times ?? []
       );
     } catch (error) {
       // A search in a long history may time out, and the list is still of use.

@@ -4,7 +4,7 @@
  */
 
 import { checkMethods } from '../arguments/check.ts';
-import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
+import { createLease, type Lease, type LeaseParts } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration } from '../values.ts';
 
@@ -103,11 +103,11 @@ checkMethods(Session.prototype, ['await session.revoke(settings?)', 'await sessi
 
 /** Implements `client.session`. */
 export async function openSession(
-  context: LeaseContext,
+  parts: LeaseParts,
   { ttl = defaultSessionTtl, ...settings }: SessionOptions,
 ): Promise<Session> {
   // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must
   // not be used again.
-  const lastSerial = 'id' in settings ? BigInt(Math.floor(context.core.clock.random() * 2 ** 48)) : 0n;
-  return new Session(await createLease(context, { ttl, ...settings }), lastSerial);
+  const lastSerial = 'id' in settings ? BigInt(Math.floor(parts.context.clock.random() * 2 ** 48)) : 0n;
+  return new Session(await createLease(parts, { ttl, ...settings }), lastSerial);
 }

@@ -9,7 +9,7 @@ import { usageError } from '../arguments/check.ts';
 import { closedError, LeaseError } from '../errors.ts';
 import { keyId, toBytes } from '../values.ts';
 import type { Held } from './held.ts';
-import type { QueueContext } from './queue.ts';
+import type { QueueParts } from './queue.ts';
 import { lostError } from './wait.ts';
 
 interface Step {
@@ -39,7 +39,7 @@ export function sortNames(names: readonly unknown[]): readonly string[] {
 
 /** Resolves to all locks, or to undefined if one is not free. Unless it has all, it releases those that it has. */
 export async function acquireInOrder(
-  { core, cleanup }: QueueContext,
+  { context, cleanup }: QueueParts,
   names: readonly string[],
   callerSignal: AbortSignal | undefined,
   acquireOne: AcquireOne,
@@ -73,7 +73,7 @@ export async function acquireInOrder(
       isComplete = true;
       return locks;
     } catch (error) {
-      if (core.closed.aborted) throw closedError('the client');
+      if (context.closed.aborted) throw closedError('the client');
       // The names that it has must not stay unused for as long as the refusals last (V14).
       if (hasGivenUp && callerSignal?.aborted !== true) continue;
       const lost = findLost();

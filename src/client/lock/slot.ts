@@ -10,7 +10,7 @@
  */
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { unlessAborted } from '../abort.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
 import { decodeIdentity, encodeIdentity } from '../listing/identity.ts';
@@ -41,16 +41,21 @@ const recentKeysMin = 4;
 const lastWrittenFirst = sortFields({ by: 'modRevision', order: 'descending' });
 
 /** For each client, the end of its last claim in each semaphore. None rejects. */
-const lastClaims = new WeakMap<Core, Map<string, Promise<unknown>>>();
+const lastClaims = new WeakMap<ClientContext, Map<string, Promise<unknown>>>();
 
 /**
  * Rejects with `lease_lost` if the key is deleted. A client's claims in one semaphore take turns, or those of a burst
  * would collide, and each would read all the others.
  */
-export async function claimSlot(core: Core, holder: Holder, wait: Wait, signal: AbortSignal): Promise<number> {
-  const [claims, id] = [lastClaims.getOrInsertComputed(core, () => new Map()), keyId(holder.queue.key)];
+export async function claimSlot(
+  context: ClientContext,
+  holder: Holder,
+  wait: Wait,
+  signal: AbortSignal,
+): Promise<number> {
+  const [claims, id] = [lastClaims.getOrInsertComputed(context, () => new Map()), keyId(holder.queue.key)];
   const earlier = claims.get(id) ?? Promise.resolve();
-  const slot = unlessAborted(earlier, signal).then(() => new Claim(core, holder, wait, signal).run());
+  const slot = unlessAborted(earlier, signal).then(() => new Claim(context, holder, wait, signal).run());
   const end: Promise<boolean> = Promise.allSettled([earlier, slot]).then(
     () => claims.get(id) === end && claims.delete(id),
   );
@@ -59,13 +64,13 @@ export async function claimSlot(core: Core, holder: Holder, wait: Wait, signal: 
 }
 
 class Claim {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #holder: Holder;
   readonly #wait: Wait;
   readonly #signal: AbortSignal;
 
-  constructor(core: Core, holder: Holder, wait: Wait, signal: AbortSignal) {
-    this.#core = core;
+  constructor(context: ClientContext, holder: Holder, wait: Wait, signal: AbortSignal) {
+    this.#context = context;
     this.#holder = holder;
     this.#wait = wait;
     this.#signal = signal;
@@ -76,7 +81,7 @@ class Claim {
     let free = await this.#readRecent();
     // The lowest slot keeps the note short. After a collision, the choice is random, so that the rivals part.
     for (let spread = 1; ;) {
-      const slot = free && pickSlot(free, spread, this.#core.clock.random());
+      const slot = free && pickSlot(free, spread, this.#context.clock.random());
       if (free === undefined || slot === undefined) {
         free = await this.#readAll();
         continue;
@@ -94,7 +99,7 @@ class Claim {
     const { queue, mode } = this.#holder;
     for (let limit = recentKeysMin; limit < mode.capacity; limit *= 8) {
       const request = { ...tagRange(queue, mode.tag), ...lastWrittenFirst, limit: BigInt(limit) };
-      const response = await this.#retry((signal) => this.#core.calls.call('range', request, read, { signal }));
+      const response = await this.#retry((signal) => this.#context.calls.call('range', request, read, { signal }));
       const { kvs, more } = response;
       const oldestRevision = kvs.at(-1)?.modRevision ?? 0n;
       const note = more
@@ -111,7 +116,7 @@ class Claim {
     // With its own mode, the read would also return the keys before the holder, which are among the front.
     const candidate = { ...this.#holder, mode: exclusive };
     const { capacity } = this.#holder.mode;
-    const { own, front } = await this.#retry((signal) => readQueue(this.#core, candidate, capacity, signal));
+    const { own, front } = await this.#retry((signal) => readQueue(this.#context, candidate, capacity, signal));
     if (own === undefined) throw keyDeletedError();
     return withoutClaims(this.#allFree(), this.#claims(front.kvs), front.revision);
   }
@@ -128,7 +133,7 @@ class Claim {
       failure: reads,
     };
     const response = await this.#retry((signal) =>
-      this.#core.calls.call('txn', txn, { kind: 'repeatable' }, { signal }),
+      this.#context.calls.call('txn', txn, { kind: 'repeatable' }, { signal }),
     );
     const own = firstKv(response, Number(response.succeeded));
     if (own?.createRevision !== token) throw keyDeletedError();

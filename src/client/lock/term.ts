@@ -13,7 +13,7 @@ import { waitWithLimit } from '../transport/wait-limit.ts';
 import { toBytes, type ValueLike } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import { Held } from './held.ts';
-import type { AcquiredKey, QueueContext } from './queue.ts';
+import type { AcquiredKey, QueueParts } from './queue.ts';
 import { firstKv, heldCompares } from './queue-txns.ts';
 
 /** Maximum attempts to proclaim, as an operator may write to the key meanwhile. */
@@ -26,8 +26,8 @@ export class Term extends Held {
   #lastProclaim: Promise<void> = Promise.resolve();
 
   /** @internal Use `Election.campaign`. `stop` aborts when the campaign ends, and aborts the term's `signal` too. */
-  constructor(context: QueueContext, acquired: AcquiredKey, stop: AbortSignal) {
-    super(context, acquired);
+  constructor(parts: QueueParts, acquired: AcquiredKey, stop: AbortSignal) {
+    super(parts, acquired);
     this.#modRevision = acquired.modRevision;
     const unsubscribe = onAbort(stop, () => this.#abort.abort(stop.reason));
     const lost = this.lossSignal();
@@ -64,9 +64,9 @@ export class Term extends Held {
   }
 
   async #proclaimAfter(earlier: Promise<void>, value: Uint8Array, settings: CallSettings): Promise<void> {
-    const { core } = this.context;
-    const deadline = Deadline.of(core, settings);
-    await waitWithLimit(core.clock, earlier, deadline, () => 'an earlier call of proclaim has not completed');
+    const { context } = this.parts;
+    const deadline = Deadline.of(context, settings);
+    await waitWithLimit(context.clock, earlier, deadline, () => 'an earlier call of proclaim has not completed');
     await this.#proclaim(value, deadline);
   }
 
@@ -88,7 +88,7 @@ export class Term extends Held {
         success: [{ requestPut: put }],
         failure: [{ requestRange: { key } }],
       };
-      const response = await this.context.core.calls.call(
+      const response = await this.parts.context.calls.call(
         'txn',
         request,
         { kind: 'repeatable', onAttempt },

@@ -5,7 +5,7 @@ import { mayBeData } from '../../proto/lock-key.ts';
 import { usageError } from '../arguments/check.ts';
 import { Deadline } from '../deadline.ts';
 import { LeaseError } from '../errors.ts';
-import type { LeaseContext } from '../lease/lease.ts';
+import type { LeaseParts } from '../lease/lease.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { encodeIdentity } from '../listing/identity.ts';
 import type { LockHolder } from '../listing/read.ts';
@@ -26,21 +26,21 @@ export const unlockUsage = 'await client.unlock(name, { token, timeout, signal }
 
 /** `caller` identifies this process for `leasectl why`. */
 export async function unlock(
-  context: LeaseContext & { readonly cleanup: Cleanup; readonly caller: string },
+  parts: LeaseParts & { readonly cleanup: Cleanup; readonly caller: string },
   name: KeyLike,
   options: UnlockOptions,
 ): Promise<readonly LockHolder[]> {
-  const { core, cleanup, caller } = context;
+  const { context, cleanup, caller } = parts;
   // A token that is undefined by mistake must not release whoever holds the lock.
   if ('token' in options && !/^[1-9]\d*$/.test(String(options.token))) {
     throw usageError("token must be a holder's fencing token; omit it to release every holder", unlockUsage);
   }
   const token = options.token === undefined ? undefined : BigInt(options.token);
   const queue = queueRange(name, toBytes(''));
-  const deadline = Deadline.of(core, options);
+  const deadline = Deadline.of(context, options);
   const released: LockHolder[] = [];
   const scanning = { ...options, timeout: deadline.timeoutMs, prefix: queue.key };
-  for await (const { holders } of scanLocks(context, scanning, { withoutHeld: true })) {
+  for await (const { holders } of scanLocks(parts, scanning, { withoutHeld: true })) {
     const own = holders.filter(({ key }) => isDirectlyUnder(queue, key));
     const doubtful = own.find(({ key, lease }) => mayBeData(decodeUtf8(key), lease));
     if (token === undefined && doubtful !== undefined) throw mayBeDataError(doubtful);
@@ -50,7 +50,7 @@ export async function unlock(
       const { host, pid, label, slot } = holder;
       // The slot stays claimed if the deletion fails.
       const lastValue = host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller });
-      const key = concatBytes(core.namespace, holder.key);
+      const key = concatBytes(context.namespace, holder.key);
       const deletion = { key, token: holder.token, lastValue };
       if (await cleanup.delete(deletion, { deadline }, administrative)) released.push(holder);
     }

@@ -3,7 +3,7 @@
  * timeout elapses or the client is closed.
  */
 import { onAbort } from '../abort.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { Deadline } from '../deadline.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
 import { PauseDetector } from '../pause-detector.ts';
@@ -27,7 +27,7 @@ export class Wait {
   /** Whether alarms are retried too. Set for a campaign, and for a lock once it has a place in its queue. */
   outlastsAlarms: boolean;
   readonly subject: string;
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #options: WaitOptions;
   readonly #controller = new AbortController();
   readonly #cleanups: (() => void)[] = [];
@@ -35,8 +35,8 @@ export class Wait {
   readonly #pauses: PauseDetector | undefined;
 
   /** Runs `action` within a wait. If the wait is interrupted, rejects with the reason. */
-  static async run<T>(core: Core, options: WaitOptions, action: (wait: Wait) => Promise<T>): Promise<T> {
-    const wait = new Wait(core, options);
+  static async run<T>(context: ClientContext, options: WaitOptions, action: (wait: Wait) => Promise<T>): Promise<T> {
+    const wait = new Wait(context, options);
     try {
       wait.signal.throwIfAborted();
       return await action(wait);
@@ -47,22 +47,22 @@ export class Wait {
     }
   }
 
-  private constructor(core: Core, options: WaitOptions) {
+  private constructor(context: ClientContext, options: WaitOptions) {
     const { signal, deadline, subject, isCampaign = false } = options;
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
     this.outlastsAlarms = isCampaign;
-    this.#core = core;
+    this.#context = context;
     this.#options = options;
-    this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
+    this.#cleanups.push(onAbort(context.closed, () => end(closedError('the client'))));
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
-    if (options.fails === 'ifUnreached' && !core.calls.hasReachedCluster) {
-      this.#pauses = new PauseDetector(core.clock);
+    if (options.fails === 'ifUnreached' && !context.calls.hasReachedCluster) {
+      this.#pauses = new PauseDetector(context.clock);
       this.#cleanups.push(() => this.#pauses?.stop());
     }
     if (deadline === undefined) return;
-    const timer = core.clock.after(deadline.timeoutMs, () => {
-      const reason = this.blockedBy?.() ?? core.explain('the cluster has not responded');
+    const timer = context.clock.after(deadline.timeoutMs, () => {
+      const reason = this.blockedBy?.() ?? context.explain('the cluster has not responded');
       const message = `timed out after ${deadline.totalMs} ms waiting for ${subject}: ${reason}`;
       end(new LeaseError('timeout', message, { retryable: true }));
     });
@@ -77,7 +77,7 @@ export class Wait {
   /** Whether an outage ends the wait now. */
   get endsAtFailure(): boolean {
     const { fails } = this.#options;
-    return fails === 'always' || (fails === 'ifUnreached' && !this.#core.calls.hasReachedCluster);
+    return fails === 'always' || (fails === 'ifUnreached' && !this.#context.calls.hasReachedCluster);
   }
 
   /** Repeats `action` after retryable errors until `signal` aborts, and then rejects with its reason. */
@@ -89,7 +89,7 @@ export class Wait {
       return true;
     };
     try {
-      return await retryOutages(this.#core, { subject: this.subject, signal, shouldRetry }, () => {
+      return await retryOutages(this.#context, { subject: this.subject, signal, shouldRetry }, () => {
         signal.throwIfAborted();
         return action();
       });
@@ -100,7 +100,10 @@ export class Wait {
 }
 
 /** The wait of a call that starts long-lived work, such as a schedule. It continues through alarms. */
-export function waitToOpen({ clock }: Core, { subject, timeoutMs, options: { signal } }: OpenRequest): WaitOptions {
+export function waitToOpen(
+  { clock }: ClientContext,
+  { subject, timeoutMs, options: { signal } }: OpenRequest,
+): WaitOptions {
   const deadline = Number.isFinite(timeoutMs) ? new Deadline(clock, timeoutMs as number, signal) : undefined;
   const fails = signal === undefined && timeoutMs === undefined ? 'ifUnreached' : undefined;
   return { subject, signal, deadline, fails, isCampaign: true };

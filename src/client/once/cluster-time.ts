@@ -5,7 +5,7 @@
  */
 import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import { clusterTimeMs } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -17,7 +17,7 @@ const disagreementMsMax = 300_000;
 const learningMsMax = 3_000;
 
 export interface TimedRead {
-  readonly core: Core;
+  readonly context: ClientContext;
   readonly store: RecordStore;
   readonly subject: string;
   /** The offset that the caller's last read found, or 0. */
@@ -31,16 +31,16 @@ export interface TimedRead {
  * clocks agree, and with `invalid_argument` if the job has got so far ahead that nothing would run for long.
  */
 export async function readWithTime(
-  { core, store, subject, lastOffsetMs, agreementMs }: TimedRead,
+  { context, store, subject, lastOffsetMs, agreementMs }: TimedRead,
   settings: CallSettings,
 ): Promise<{ readonly state: JobState; readonly offsetMs: number }> {
-  const { clock } = core;
+  const { clock } = context;
   const agree = (oneMs: number, otherMs: number): boolean => Math.abs(oneMs - otherMs) <= disagreementMsMax;
   let state = await store.read(settings);
   // A slow response has old clocks.
   if (state.readMs > agreementMs) state = await store.read(settings);
   if (state.clocksMs.length === 1 && !agree(state.clocksMs[0] as number, clock.wallMs() + lastOffsetMs)) {
-    await withAnySignal([settings.signal, core.closed], (either) => sleep(clock, learningMsMax, either));
+    await withAnySignal([settings.signal, context.closed], (either) => sleep(clock, learningMsMax, either));
     state = await store.read(settings);
   }
   const { clocksMs, record, scheduled } = state;

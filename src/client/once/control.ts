@@ -8,7 +8,7 @@ import { withAnySignal } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { pollDelayMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { cancelledError, invalidArgument, LeaseError } from '../errors.ts';
 import { formatIdentity, labelLengthMax } from '../listing/identity.ts';
 import { activePause, type JobStatus, jobStatus, toJobInfo } from '../listing/job-status.ts';
@@ -90,19 +90,19 @@ const pauseMsMax = 1e13;
 
 /** A job of `client.schedule` or `client.once`, wherever it runs. Created by `client.job`. */
 export class JobControl {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #name: string;
   readonly #subject: string;
   readonly #caller: string;
   readonly #store: RecordStore;
 
   /** @internal `caller` identifies this process. */
-  constructor(core: Core, name: string, caller: string) {
-    this.#core = core;
+  constructor(context: ClientContext, name: string, caller: string) {
+    this.#context = context;
     this.#name = name;
     this.#subject = `job ${JSON.stringify(name)}`;
     this.#caller = caller;
-    this.#store = new RecordStore(core, name);
+    this.#store = new RecordStore(context, name);
   }
 
   /** Returns the job's state and last runs, or undefined if the cluster does not know it. */
@@ -195,7 +195,7 @@ export class JobControl {
     const state = await this.#store.read(settings, occurrence).catch((error) => {
       throw this.#store.explain(this.#subject, error);
     });
-    return { ...state, nowMs: Math.floor(clusterTimeMs(state.clocksMs, this.#core.clock.wallMs())) };
+    return { ...state, nowMs: Math.floor(clusterTimeMs(state.clocksMs, this.#context.clock.wallMs())) };
   }
 
   async #readExisting(settings: CallSettings): Promise<Read> {
@@ -248,7 +248,7 @@ export class JobControl {
 
   /** Keeps the request stored until the attempt has started, and resolves to the read that shows that. */
   async #request(wanted: Omit<RunRequest, 'untilMs'>, signal: AbortSignal | undefined): Promise<Read> {
-    const { clock } = this.#core;
+    const { clock } = this.#context;
     const { occurrence, attempt } = wanted;
     const isOwn = ({ request }: Read): boolean => request?.occurrence === occurrence && request.attempt === attempt;
     let act: ReturnType<typeof declare> | undefined = declare('job run');
@@ -304,10 +304,10 @@ export class JobControl {
 
   /** Repeats `poll`, also through outages, until it has a result. It is called once more after `signal` aborts. */
   async #poll(poll: () => Promise<Read | undefined>, signal: AbortSignal | undefined): Promise<Read> {
-    const core = this.#core;
+    const context = this.#context;
     for (let polls = 0; ; polls++) {
-      const state = await withAnySignal([signal, core.closed], (either) =>
-        retryOutages(core, { subject: this.#subject, signal: either }, poll),
+      const state = await withAnySignal([signal, context.closed], (either) =>
+        retryOutages(context, { subject: this.#subject, signal: either }, poll),
       );
       if (state !== undefined) return state;
       await this.#sleep(polls, signal);
@@ -315,7 +315,7 @@ export class JobControl {
   }
 
   async #sleep(polls: number, signal: AbortSignal | undefined): Promise<void> {
-    const { clock, closed } = this.#core;
+    const { clock, closed } = this.#context;
     const delayMs = Math.min(pollMsMax, pollDelayMs(clock, polls));
     await withAnySignal([signal, closed], (either) => sleep(clock, delayMs, either));
   }

@@ -11,7 +11,7 @@
  */
 import { elapsedMs, type Instant } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
-import type { LeaseContext } from '../lease/lease.ts';
+import type { LeaseParts } from '../lease/lease.ts';
 import { clusterTimeMs, type PeriodRecord } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
@@ -31,7 +31,7 @@ export interface LeaseTiming {
   hasWarned: boolean;
 }
 
-export interface TimingContext extends LeaseContext {
+export interface TimingParts extends LeaseParts {
   /** By the key of the record. */
   readonly leaseTimings: Map<string, LeaseTiming>;
 }
@@ -39,7 +39,7 @@ export interface TimingContext extends LeaseContext {
 /** The time of one call. */
 export class JobTime {
   readonly everyMs: number;
-  readonly #context: TimingContext;
+  readonly #parts: TimingParts;
   readonly #job: { readonly subject: string; readonly keyText: string };
   readonly #called: Instant;
   /** The job's time minus the caller's clock, as found by `measure`. */
@@ -47,12 +47,12 @@ export class JobTime {
   #isFromCluster = false;
 
   constructor(
-    context: TimingContext,
+    parts: TimingParts,
     job: { readonly subject: string; readonly keyText: string },
     everyMs: number,
     called: Instant,
   ) {
-    this.#context = context;
+    this.#parts = parts;
     this.#job = job;
     this.everyMs = everyMs;
     this.#called = called;
@@ -103,7 +103,7 @@ export class JobTime {
    * that already makes up for it. So only monotonic time is counted since the call.
    */
   #nowMs(): number {
-    return this.calledMs + Math.floor(this.#context.core.clock.monotonicMs() - this.#called.monotonicMs);
+    return this.calledMs + Math.floor(this.#parts.context.clock.monotonicMs() - this.#called.monotonicMs);
   }
 
   /** How far the caller's clock may differ from the cluster's and still count as right. */
@@ -118,7 +118,7 @@ export class JobTime {
     const ageMs = await this.#readAgeMs(period.lease, modRevision, settings);
     // How far the caller's clock is behind the recorded time. A wall clock that was set back during the call would seem
     // further behind than it was at the call, so this uses `elapsedMs`, which ignores a backward jump.
-    const behindMs = period.timeMs - this.#called.wallMs - elapsedMs(this.#context.core.clock, this.#called);
+    const behindMs = period.timeMs - this.#called.wallMs - elapsedMs(this.#parts.context.clock, this.#called);
     // If the lease is gone, the time since the last start is unknown. A caller that is clearly behind would skip the
     // job until its clock passes the recorded time, which could take years. So it assumes that one period has passed.
     const passedMs = ageMs ?? (behindMs > everyMs * (1 - tolerance) ? everyMs : 0);
@@ -130,7 +130,7 @@ export class JobTime {
   /** Returns a lower bound of the time since the lease was granted; undefined if the lease is gone. */
   async #readAgeMs(lease: string, modRevision: bigint, settings: CallSettings): Promise<number | undefined> {
     const request = { ID: BigInt(lease) };
-    const response = await this.#context.core.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
+    const response = await this.#parts.context.calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
     // The remaining TTL is rounded down, and a change of leader can only raise it.
     if (response.TTL >= 0n) return Math.max(0, Number(response.grantedTTL - response.TTL - 1n) * 1_000);
     // A member that has not applied the record may not know its lease either, so the lease does not count as gone.
@@ -146,21 +146,21 @@ export class JobTime {
     const timeMs = this.#nowMs();
     if (this.#isFromCluster) return { timeMs, lease: '0', clockHost: host };
     const ttlMs = Math.min(leaseMsMax, Math.max(leaseMsMin, leasePeriods * this.everyMs));
-    const lease = String((await this.#context.calls.grant(ttlMs, settings)).id);
+    const lease = String((await this.#parts.calls.grant(ttlMs, settings)).id);
     this.#timing().leases.add(lease);
     return { timeMs, lease, clockHost: this.#correctionMs > 0 ? (last?.clockHost ?? host) : host };
   }
 
   /** Revokes the client's leases for this job that `isUnused` selects. Never rejects: they expire if this fails. */
   async revokeLeases(isUnused: (lease: string) => boolean): Promise<void> {
-    const leases = this.#context.leaseTimings.get(this.#job.keyText)?.leases ?? new Set();
+    const leases = this.#parts.leaseTimings.get(this.#job.keyText)?.leases ?? new Set();
     const unused = [...leases].filter(isUnused);
     for (const lease of unused) leases.delete(lease);
-    await Promise.allSettled(unused.map((lease) => this.#context.calls.revoke(lease)));
+    await Promise.allSettled(unused.map((lease) => this.#parts.calls.revoke(lease)));
   }
 
   #timing(): LeaseTiming {
-    return this.#context.leaseTimings.getOrInsert(this.#job.keyText, { leases: new Set(), hasWarned: false });
+    return this.#parts.leaseTimings.getOrInsert(this.#job.keyText, { leases: new Set(), hasWarned: false });
   }
 
   #warnOfClock(periods: number, { clockHost }: PeriodRecord): void {

@@ -50,7 +50,7 @@ export class JobMirror {
   async refresh(read: () => Promise<Observation>): Promise<Observation> {
     [this.#puts, this.#change, this.#isValid] = [{}, new AbortController(), false];
     const observation = await read();
-    this.#read = { ...observation, at: readClocks(this.#pool.core.clock) };
+    this.#read = { ...observation, at: readClocks(this.#pool.context.clock) };
     this.#isValid = true;
     return observation;
   }
@@ -64,7 +64,7 @@ export class JobMirror {
   observe(): Observation | undefined {
     if (this.#change.signal.aborted) this.#change = new AbortController();
     if (this.#read === undefined || !this.#isValid) return undefined;
-    const ageMs = elapsedMs(this.#pool.core.clock, this.#read.at);
+    const ageMs = elapsedMs(this.#pool.context.clock, this.#read.at);
     const state = ageMs < ageMsMax ? this.#withPuts(this.#read.state) : undefined;
     return state && { state, nowMs: this.#read.nowMs + ageMs };
   }
@@ -106,14 +106,14 @@ export class JobMirror {
         if (how === 'closed') return;
         // A read reports an error that would stop the job too, long before its next run.
         this.invalidate();
-        void sleep(this.#pool.core.clock, readIntervalMs, signal).then(() => this.#follow(which, key));
+        void sleep(this.#pool.context.clock, readIntervalMs, signal).then(() => this.#follow(which, key));
       },
     });
   }
 
   /** Runs `wait` with a signal that aborts at the next change, or after `ms`. */
   async untilChange(ms: number, wait?: (signal: AbortSignal) => Promise<void>): Promise<void> {
-    const { clock } = this.#pool.core;
+    const { clock } = this.#pool.context;
     const [start, end] = [readClocks(clock), new AbortController()];
     const ageMs = this.#read === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#read.at);
     const totalMs = Math.min(ms, ageMsMax - ageMs);
@@ -134,7 +134,7 @@ export class JobMirror {
 
   /** Waits until the lock that `state` shows may be free. A holder that crashes writes nothing, but its key ends. */
   async untilUnlocked({ state, nowMs }: Observation): Promise<void> {
-    const { clock } = this.#pool.core;
+    const { clock } = this.#pool.context;
     // The copy may show a run that crashed long ago. A delay would then cost this instance its turn for the next run.
     const run = state.record?.lastRun;
     const isNewRun = run?.result === 'running' && nowMs < run.startedAt + lockWatchDelayMs;

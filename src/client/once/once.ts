@@ -46,7 +46,7 @@ import { isInPause, skipPauses } from './pauses.ts';
 import { type JobState, RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
-import { type OnceContext, Starter } from './start.ts';
+import { type OnceParts, Starter } from './start.ts';
 
 /** What one read has shown. */
 interface Observation extends JobState {
@@ -69,7 +69,7 @@ const periodAgeMsMax = 86_400_000;
 
 /** One call of `client.once`. */
 export class OnceCall {
-  readonly #context: OnceContext;
+  readonly #parts: OnceParts;
   readonly #request: OnceRequest;
   readonly #store: RecordStore;
   readonly #called: Instant;
@@ -83,16 +83,16 @@ export class OnceCall {
   /** The default timeout counts from here: the call, or the last time that its occurrence was seen running. */
   #waitStart: Instant;
 
-  constructor(context: OnceContext, request: OnceRequest) {
+  constructor(parts: OnceParts, request: OnceRequest) {
     const { name, schedule, subject } = request;
-    this.#context = context;
+    this.#parts = parts;
     this.#request = request;
-    this.#store = new RecordStore(context.core, name);
-    this.#starter = new Starter(context, request, this.#store);
-    this.#called = readClocks(context.core.clock);
+    this.#store = new RecordStore(parts.context, name);
+    this.#starter = new Starter(parts, request, this.#store);
+    this.#called = readClocks(parts.context.clock);
     this.#waitStart = this.#called;
     const job = { subject, keyText: this.#store.keyText };
-    this.#time = typeof schedule === 'number' ? new JobTime(context, job, schedule, this.#called) : undefined;
+    this.#time = typeof schedule === 'number' ? new JobTime(parts, job, schedule, this.#called) : undefined;
     this.#defaultTimeoutMs = defaultTimeoutMs(schedule, this.#called.wallMs);
   }
 
@@ -104,19 +104,19 @@ export class OnceCall {
     }
     const { period, lastRun } = outcome.record;
     const revoked = this.#time?.revokeLeases((lease) => lease !== period?.lease);
-    const run = new StartedRun(this.#context.core, this.#request, this.#store, outcome);
-    this.#context.load.count++;
+    const run = new StartedRun(this.#parts.context, this.#request, this.#store, outcome);
+    this.#parts.load.count++;
     try {
       return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job) };
     } finally {
-      this.#context.load.count--;
+      this.#parts.load.count--;
       await revoked;
     }
   }
 
   /** Repeats `#attempt` until it has a final result or the timeout has passed. */
   async #startOrSkip(): Promise<Started | Skipped> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const { options, subject, timeoutMs } = this.#request;
     let pending: Skipped | undefined;
     for (let polls = 0; ; polls++) {
@@ -124,7 +124,7 @@ export class OnceCall {
         const outcome = await this.#attempt();
         if ('held' in outcome) return outcome;
         const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
-        if (outcome.reason === 'running') this.#waitStart = readClocks(core.clock);
+        if (outcome.reason === 'running') this.#waitStart = readClocks(context.clock);
         if (!mayChange || (this.#remainingMs() <= 0 && !this.#mayBeStarting(outcome))) return outcome;
         this.#rejectOwnWait();
         pending = outcome;
@@ -135,14 +135,14 @@ export class OnceCall {
         if (isOver && error.retryable && pending !== undefined) return pending;
         if (isOver || !error.retryable) throw this.#store.explain(subject, withFlags(error, { mayHaveApplied: false }));
         pending = undefined;
-        recordRetry(core, subject, error);
-        if (polls === 0 && timeoutMs === undefined && !core.calls.hasReachedCluster) {
+        recordRetry(context, subject, error);
+        if (polls === 0 && timeoutMs === undefined && !context.calls.hasReachedCluster) {
           warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
         }
       }
-      const pollMs = pollDelayMs(core.clock, polls);
+      const pollMs = pollDelayMs(context.clock, polls);
       const sleepMs = timeoutMs === 0 ? pollMs : Math.min(pollMs, this.#remainingMs());
-      await withAnySignal([options.signal, core.closed], (either) => sleep(core.clock, sleepMs, either));
+      await withAnySignal([options.signal, context.closed], (either) => sleep(context.clock, sleepMs, either));
     }
   }
 
@@ -151,7 +151,7 @@ export class OnceCall {
    * occurrence is about to run. So even a call with a timeout of 0 reads again, for up to `startMsMax`.
    */
   #mayBeStarting({ reason, lastRun }: Skipped): boolean {
-    const isRecent = elapsedMs(this.#context.core.clock, this.#called) < startMsMax;
+    const isRecent = elapsedMs(this.#parts.context.clock, this.#called) < startMsMax;
     return this.#request.timeoutMs === 0 && reason === 'busy' && lastRun?.result !== 'running' && isRecent;
   }
 
@@ -160,16 +160,16 @@ export class OnceCall {
    * So it is rejected if the run is still going after `callbackGraceMs`.
    */
   #rejectOwnWait(): void {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const { name, subject } = this.#request;
-    if (elapsedMs(core.clock, this.#called) < callbackGraceMs) return;
-    if (isInOwnRun(core, name)) {
+    if (elapsedMs(context.clock, this.#called) < callbackGraceMs) return;
+    if (isInOwnRun(context, name)) {
       throw invalidArgument(`${subject} was called by its own run, for whose end it would wait; call it after the run`);
     }
   }
 
   #remainingMs(): number {
-    const { clock, calls } = this.#context.core;
+    const { clock, calls } = this.#parts.context;
     const { timeoutMs } = this.#request;
     if (timeoutMs !== undefined) return timeoutMs - elapsedMs(clock, this.#called);
     const fullMs = this.#defaultTimeoutMs;
@@ -183,7 +183,7 @@ export class OnceCall {
   #settings(): CallSettings {
     const { options, timeoutMs = 0 } = this.#request;
     const remainingMs = Math.max(1, this.#remainingMs());
-    const isBound = timeoutMs > 0 && remainingMs < this.#context.core.timeoutMs;
+    const isBound = timeoutMs > 0 && remainingMs < this.#parts.context.timeoutMs;
     return { signal: options.signal, timeout: isBound ? remainingMs : undefined };
   }
 
@@ -224,7 +224,7 @@ export class OnceCall {
    */
   #rejectFutureTime(observation: Observation): void {
     const { clocksMs, scheduled, occurrence } = observation;
-    const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
+    const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#parts.context.clock.wallMs()));
     if (!this.#isBackfill(observation, nowMs)) return;
     const earlyMs = scheduled ? agreementMsOf(storedCron(scheduled), nowMs) : toleranceMs(Number.POSITIVE_INFINITY);
     if ((parseTimeMs(occurrence.name) as number) <= nowMs + earlyMs) return;
@@ -238,7 +238,7 @@ export class OnceCall {
    */
   #isPaused(observation: Observation): boolean {
     const { pauses, clocksMs, occurrence } = observation;
-    const pause = activePause(pauses, clusterTimeMs(clocksMs, this.#context.core.clock.wallMs()));
+    const pause = activePause(pauses, clusterTimeMs(clocksMs, this.#parts.context.clock.wallMs()));
     if (pause !== undefined) return !this.#isBackfill(observation, pause.fromMs);
     return this.#request.schedule instanceof Cron && isInPause(occurrence.startMs as number, pauses);
   }
@@ -278,10 +278,10 @@ export class OnceCall {
   }
 
   async #observeScheduled(cron: Cron): Promise<Observation> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const agreementMs = agreementMsOf(cron, this.#called.wallMs);
     const read = {
-      core,
+      context,
       store: this.#store,
       subject: this.#request.subject,
       lastOffsetMs: this.#offsetMs,
@@ -290,7 +290,7 @@ export class OnceCall {
     const { state, offsetMs } = await readWithTime(read, this.#settings());
     this.#offsetMs = offsetMs;
     // Measured back from now, because the caller's clock may have been corrected since the call.
-    const calledMs = core.clock.wallMs() + offsetMs - (core.clock.monotonicMs() - this.#called.monotonicMs);
+    const calledMs = context.clock.wallMs() + offsetMs - (context.clock.monotonicMs() - this.#called.monotonicMs);
     // An instance with other time zone data may have run this local time at another instant, which is then used.
     const timeMs = asStoredMs(cron, state.scheduled, timeOfCall(cron, Math.floor(calledMs)));
     const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeMs);

@@ -5,7 +5,7 @@
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { invalidArgument, LeaseError, withdrawnText } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
@@ -69,18 +69,18 @@ const recoveryAheadMsMax = 300_000;
 const archiveMs = 400 * 86_400_000;
 
 export class RecordStore {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #key: Uint8Array;
   readonly #scheduleKey: Uint8Array;
   readonly #queue: WireRange;
   readonly #archive: WireRange;
 
-  constructor(core: Core, name: string) {
-    this.#core = core;
-    this.#key = wireKey(jobRecordKey(name), core.namespace);
-    this.#scheduleKey = wireKey(jobScheduleKey(name), core.namespace);
-    this.#queue = queueRange(jobLockName(name), core.namespace);
-    this.#archive = wireRange({ prefix: jobArchivePrefix(name) }, core.namespace);
+  constructor(context: ClientContext, name: string) {
+    this.#context = context;
+    this.#key = wireKey(jobRecordKey(name), context.namespace);
+    this.#scheduleKey = wireKey(jobScheduleKey(name), context.namespace);
+    this.#queue = queueRange(jobLockName(name), context.namespace);
+    this.#archive = wireRange({ prefix: jobArchivePrefix(name) }, context.namespace);
   }
 
   /** The record's key with the client's namespace, for messages. */
@@ -106,7 +106,7 @@ export class RecordStore {
    * is not a job's, which must not be overwritten, so this then rejects with `invalid_argument`.
    */
   async read(settings: CallSettings, occurrence?: string): Promise<JobState> {
-    const { calls, clock } = this.#core;
+    const { calls, clock } = this.#context;
     // A name that is a time has several spellings. It is archived under one of them, `identityOf`, but release 0.6.0
     // used the caller's. So both keys are read.
     const names = occurrence === undefined ? [] : [...new Set([occurrence, identityOf(occurrence)])];
@@ -157,7 +157,7 @@ export class RecordStore {
       success: [{ requestPut: { key, value: toBytes(text) } }, ...(also.success ?? [])],
       failure: [{ requestRange: { key } }],
     };
-    const response = await this.#core.calls.call('txn', request, { kind: 'repeatable' });
+    const response = await this.#context.calls.call('txn', request, { kind: 'repeatable' });
     if (response.succeeded) return getHeader(response).revision;
     // An earlier attempt of this call may have succeeded.
     const kv = firstKv(response, 0);
@@ -189,7 +189,7 @@ export class RecordStore {
     metadata?: CallPlan['metadata'],
   ): Promise<boolean> {
     const request = { ...this.scheduleChange(value, state), failure: [{ requestRange: { key: this.#scheduleKey } }] };
-    const response = await this.#core.calls.call('txn', request, { kind: 'repeatable', metadata }, settings);
+    const response = await this.#context.calls.call('txn', request, { kind: 'repeatable', metadata }, settings);
     if (response.succeeded) return true;
     // An earlier attempt of this call may have succeeded.
     const kv = firstKv(response, 0);
@@ -199,7 +199,7 @@ export class RecordStore {
   /** Resolves to whether the key existed. */
   async deleteSchedule(settings: CallSettings, metadata: CallPlan['metadata']): Promise<boolean> {
     const plan = { kind: 'once', metadata } as const;
-    return (await this.#core.calls.call('deleteRange', { key: this.#scheduleKey }, plan, settings)).deleted > 0n;
+    return (await this.#context.calls.call('deleteRange', { key: this.#scheduleKey }, plan, settings)).deleted > 0n;
   }
 
   /**
@@ -208,9 +208,9 @@ export class RecordStore {
   async archiveOps({ occurrence, ...state }: NamedOccurrence, settings: CallSettings): Promise<Ops> {
     const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
     const success = [toRangeOp({ ...oldestFirst, ...this.#archive, limit: 1n })];
-    const response = await this.#core.calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
+    const response = await this.#context.calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
     const { clocksMs } = response;
-    const atMs = clusterTimeMs(clocksMs.map(Number), this.#core.clock.wallMs());
+    const atMs = clusterTimeMs(clocksMs.map(Number), this.#context.clock.wallMs());
     const value = JSON.stringify({ ...state, atMs });
     const key = this.#archiveKey(identityOf(occurrence));
     const oldest = firstKv(response, 0);

@@ -2,7 +2,7 @@
 
 import { checkOnRead, onAbort } from '../abort.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { channels, type JobRunMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
@@ -33,13 +33,13 @@ const errorLengthMax = 200;
 export const stderrLengthMax = 1_000;
 
 export class StartedRun {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #request: JobRequest;
   readonly #store: RecordStore;
   readonly #started: Started;
 
-  constructor(core: Core, request: JobRequest, store: RecordStore, started: Started) {
-    this.#core = core;
+  constructor(context: ClientContext, request: JobRequest, store: RecordStore, started: Started) {
+    this.#context = context;
     this.#request = request;
     this.#store = store;
     this.#started = started;
@@ -49,16 +49,16 @@ export class StartedRun {
   async run<T>(job: Job<T>, stop?: AbortSignal): Promise<T> {
     const { held, record } = this.#started;
     const { name, maxHoldMs, subject } = this.#request;
-    const start = readClocks(this.#core.clock);
-    const context = createJobContext(held, record.lastRun, stop);
+    const start = readClocks(this.#context.clock);
+    const jobContext = createJobContext(held, record.lastRun, stop);
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
-    const scope = { core: this.#core, key: held.acquired.key, isHolding: () => held.held() };
-    const { occurrence, attempt, token } = context;
+    const scope = { context: this.#context, key: held.acquired.key, isHolding: () => held.held() };
+    const { occurrence, attempt, token } = jobContext;
     const traceJob = async (): Promise<T> =>
       await trace(
         traces.job,
         () => ({ name, occurrence, attempt, token }),
-        () => job(context),
+        () => job(jobContext),
       );
     const runJob = async (): Promise<T> => {
       const value = await runInScopes([scope], traceJob);
@@ -70,7 +70,7 @@ export class StartedRun {
     let loss = held.held() ? undefined : lostError(held.signal);
     const stopped: unknown = stop?.reason;
     held.stopMaxHold();
-    const duration = Math.round(elapsedMs(this.#core.clock, start));
+    const duration = Math.round(elapsedMs(this.#context.clock, start));
     const finished = (): FinishedRun => {
       const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
       const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
@@ -110,12 +110,12 @@ export class StartedRun {
     const finished: JobRecord = isNamed
       ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
       : { ...record, lastRun, period: period && { ...period, succeeded } };
-    const { clock } = this.#core;
+    const { clock } = this.#context;
     const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
     const shouldRetry = (error: unknown): error is LeaseError =>
       error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
     const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
-    return await retryOutages(this.#core, { subject, signal: held.signal, shouldRetry }, write).then(
+    return await retryOutages(this.#context, { subject, signal: held.signal, shouldRetry }, write).then(
       (written) => (written === undefined ? 'refused' : undefined),
       (error: Error) => error,
     );
@@ -123,9 +123,9 @@ export class StartedRun {
 }
 
 /** Whether the caller is part of a run of this job. */
-export function isInOwnRun(core: Core, name: string): boolean {
-  const queue = queueRange(jobLockName(name), core.namespace);
-  return enclosingScopes().some((scope) => scope.core === core && isDirectlyUnder(queue, scope.key));
+export function isInOwnRun(context: ClientContext, name: string): boolean {
+  const queue = queueRange(jobLockName(name), context.namespace);
+  return enclosingScopes().some((scope) => scope.context === context && isDirectlyUnder(queue, scope.key));
 }
 
 /** Unlike `held.guard`, it does not throw once the lock is lost. */

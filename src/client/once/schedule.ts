@@ -29,10 +29,10 @@ import { type Position, planNext, type RunPlan, type StorePlan } from './plan.ts
 import { clockPrecisionMs, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
 import { ScheduleReporter } from './schedule-reporter.ts';
-import { type OnceContext, Starter } from './start.ts';
+import { type OnceParts, Starter } from './start.ts';
 import { type Standing, Turn } from './turns.ts';
 
-export interface ScheduleContext extends OnceContext {
+export interface ScheduleParts extends OnceParts {
   readonly watchPool: WatchStreamPool;
 }
 
@@ -52,7 +52,7 @@ const stuckMs = 60_000;
 
 /** A job that runs at the times of a cron expression, until it is closed. Created by `client.schedule`. */
 export class Schedule implements AsyncDisposable {
-  readonly #context: ScheduleContext;
+  readonly #parts: ScheduleParts;
   readonly #request: ScheduleRequest;
   readonly #job: Job<unknown>;
   readonly #store: RecordStore;
@@ -90,23 +90,23 @@ export class Schedule implements AsyncDisposable {
   /** The consecutive steps that have failed, or lost a race. */
   #polls = 0;
 
-  private constructor(context: ScheduleContext, request: ScheduleRequest, job: Job<unknown>) {
-    this.#context = context;
+  private constructor(parts: ScheduleParts, request: ScheduleRequest, job: Job<unknown>) {
+    this.#parts = parts;
     this.#request = request;
     this.#job = job;
     this.#cron = request.cron;
-    this.#store = new RecordStore(context.core, request.name);
-    this.#starter = new Starter(context, request, this.#store);
+    this.#store = new RecordStore(parts.context, request.name);
+    this.#starter = new Starter(parts, request, this.#store);
     this.#reporter = new ScheduleReporter(request);
-    this.#mirror = new JobMirror(context.watchPool, request.name, this.#stop.signal);
+    this.#mirror = new JobMirror(parts.watchPool, request.name, this.#stop.signal);
   }
 
   /** @internal Resolves once the cluster has the expression. */
-  static async open(context: ScheduleContext, request: ScheduleRequest, job: Job<unknown>): Promise<Schedule> {
-    const { core } = context;
-    const schedule = new Schedule(context, request, job);
+  static async open(parts: ScheduleParts, request: ScheduleRequest, job: Job<unknown>): Promise<Schedule> {
+    const { context } = parts;
+    const schedule = new Schedule(parts, request, job);
     const register = (wait: Wait): Promise<void> => wait.retry(() => schedule.#register(wait.signal));
-    await Wait.run(core, waitToOpen(core, request), register).catch((error) => {
+    await Wait.run(context, waitToOpen(context, request), register).catch((error) => {
       throw schedule.#store.explain(request.subject, error);
     });
     schedule.#done = schedule.#loop();
@@ -115,7 +115,7 @@ export class Schedule implements AsyncDisposable {
 
   /** The next scheduled time, such as `2027-01-05T01:30:00.000Z`, even if the job is paused. */
   get next(): string {
-    return occurrenceAt(this.#cron.next(this.#context.core.clock.wallMs() + this.#offsetMs)).name;
+    return occurrenceAt(this.#cron.next(this.#parts.context.clock.wallMs() + this.#offsetMs)).name;
   }
 
   /**
@@ -125,16 +125,16 @@ export class Schedule implements AsyncDisposable {
    * await job.close({ grace: '20s' });
    */
   async close(options?: CloseOptions): Promise<void> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const grace = options?.grace ?? Number.POSITIVE_INFINITY;
     const graceMs = grace === Number.POSITIVE_INFINITY ? undefined : durationMs(grace, 'grace');
     this.#stop.abort();
     if (graceMs !== undefined) {
       const reason = new LeaseError('closed', stoppedText);
-      const timer = core.clock.after(graceMs, () => this.#stopRun.abort(reason));
+      const timer = context.clock.after(graceMs, () => this.#stopRun.abort(reason));
       void this.#done?.then(() => timer.cancel());
     }
-    if (!isInOwnRun(core, this.#request.name)) await this.#done;
+    if (!isInOwnRun(context, this.#request.name)) await this.#done;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -162,9 +162,9 @@ export class Schedule implements AsyncDisposable {
 
   /** Takes steps until the schedule is stopped. A lasting error is reported once, and the step is tried again. */
   async #loop(): Promise<void> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const { signal } = this.#stop;
-    const unsubscribes = [core.closed, this.#request.options.signal].map((each) =>
+    const unsubscribes = [context.closed, this.#request.options.signal].map((each) =>
       onAbort(each, () => this.#stop.abort()),
     );
     this.#mirror.follow();
@@ -176,10 +176,10 @@ export class Schedule implements AsyncDisposable {
       } catch (thrown) {
         if (signal.aborted) break;
         const error = this.#store.explain(this.#request.subject, thrown as Error);
-        if (isTransient(error)) recordRetry(core, this.#request.subject, error);
+        if (isTransient(error)) recordRetry(context, this.#request.subject, error);
         else if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
         isStuck ||= !isTransient(error);
-        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(core.clock, this.#polls++) : stuckMs);
+        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(context.clock, this.#polls++) : stuckMs);
         this.#mirror.invalidate();
       }
     }
@@ -203,15 +203,15 @@ export class Schedule implements AsyncDisposable {
     };
     await this.#mirror.untilChange(validMs, (signal) => turn.take(signal, work));
     // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
-    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#context.core.clock, this.#polls++));
+    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#polls++));
   }
 
   /** Any change of the keys begins a new step. The wait for the same work then continues, instead of starting again. */
   #turnFor(plan: Work, position: Position): Turn {
     const id = idOf(plan);
     if (this.#waiting?.id !== id) {
-      const { core, load } = this.#context;
-      this.#waiting = { id, turn: new Turn(core.clock, load, this.#standing(plan, position)) };
+      const { context, load } = this.#parts;
+      this.#waiting = { id, turn: new Turn(context.clock, load, this.#standing(plan, position)) };
     }
     return this.#waiting.turn;
   }
@@ -247,13 +247,19 @@ export class Schedule implements AsyncDisposable {
 
   /** Reads the keys and the cluster's time. */
   async #read(signal: AbortSignal): Promise<Position> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const { subject } = this.#request;
     const observation = await this.#mirror.refresh(async () => {
-      const read = { core, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
+      const read = {
+        context,
+        store: this.#store,
+        subject,
+        lastOffsetMs: this.#offsetMs,
+        agreementMs: clockPrecisionMs,
+      };
       const { state, offsetMs } = await readWithTime(read, { signal });
       this.#offsetMs = offsetMs;
-      return { state, nowMs: core.clock.wallMs() + offsetMs };
+      return { state, nowMs: context.clock.wallMs() + offsetMs };
     });
     const position = this.#locate(observation);
     if (position.cron === this.#request.cron) this.#sinceMs = position.afterMs;
@@ -291,7 +297,7 @@ export class Schedule implements AsyncDisposable {
       return { intervalMs, delayMs: 0, isIncumbent: isIncumbent || isOwnStart, failures: 0, hasFailedJob: false };
     }
     // After a crash, or with a full disk, another process on the same host is likely to fail as well.
-    const { host, pid } = this.#context.locks.identify({});
+    const { host, pid } = this.#parts.locks.identify({});
     const failedHere = (run: JobRun): boolean =>
       run.host === host && run.result !== 'succeeded' && isRunOf(run, plan.occurrence);
     // An instance waits longer for an occurrence that has failed on its host (1), and longest if it failed itself (2).
@@ -307,13 +313,13 @@ export class Schedule implements AsyncDisposable {
     const request = { state, occurrence, attempt, cron, value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
     if (started === undefined) return false;
-    const { core, load } = this.#context;
-    const run = new StartedRun(core, this.#request, this.#store, started);
+    const { context, load } = this.#parts;
+    const run = new StartedRun(context, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
     this.#last = { token: started.held.token, succeeded: outcome.status === 'fulfilled' };
     if (outcome.status === 'fulfilled') load.failed = undefined;
     else {
-      load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: core.clock.monotonicMs() };
+      load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: context.clock.monotonicMs() };
       this.#failed = occurrence.name;
       this.#reporter.report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
     }

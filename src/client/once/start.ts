@@ -17,14 +17,14 @@ import type { Locks } from '../lock/locks.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Cron } from './cron.ts';
 import { findStarted, isRunOf, withLatestPeriod, withNamed } from './history.ts';
-import type { JobTime, TimingContext } from './job-time.ts';
+import type { JobTime, TimingParts } from './job-time.ts';
 import { type Occurrence, periodHistory } from './occurrences.ts';
 import type { JobRequest } from './options.ts';
 import type { JobState, RecordStore } from './record.ts';
 import type { Started } from './run.ts';
 import type { Load } from './turns.ts';
 
-export interface OnceContext extends TimingContext {
+export interface OnceParts extends TimingParts {
   readonly locks: Locks;
   readonly load: Load;
 }
@@ -47,14 +47,14 @@ export interface StartRequest {
 
 /** Makes the starts of one call of `once`, or of one schedule. */
 export class Starter {
-  readonly #context: OnceContext;
+  readonly #parts: OnceParts;
   readonly #request: JobRequest;
   readonly #store: RecordStore;
   /** The tokens with which it may have recorded a start, although it has not run the job. */
   readonly #tokens = new Set<bigint>();
 
-  constructor(context: OnceContext, request: JobRequest, store: RecordStore) {
-    this.#context = context;
+  constructor(parts: OnceParts, request: JobRequest, store: RecordStore) {
+    this.#parts = parts;
     this.#request = request;
     this.#store = store;
   }
@@ -69,7 +69,7 @@ export class Starter {
     const { name, options } = this.#request;
     const { ttl, session, label } = options;
     const lockOptions = { ttl, session, label, ...settings() };
-    const held = await this.#context.locks.acquire(
+    const held = await this.#parts.locks.acquire(
       { kind: 'lock', isTry: true, options: lockOptions },
       jobLockName(name),
     );
@@ -89,7 +89,7 @@ export class Starter {
     const isOwnStart =
       state.record !== undefined && this.isOwnStart(state) && isRunOf(state.record.lastRun, occurrence);
     const { attempt = 0, succeeded = false } = findStarted(occurrence, state) ?? {};
-    const { host = '', pid = 0, label } = this.#context.locks.identify(this.#request.options);
+    const { host = '', pid = 0, label } = this.#parts.locks.identify(this.#request.options);
     const lastRun: JobRun = {
       occurrence: occurrence.name,
       attempt: request.attempt ?? attempt + (isOwnStart ? 0 : 1),
@@ -99,7 +99,7 @@ export class Starter {
       host,
       pid,
       label,
-      startedAt: this.#context.core.clock.wallMs() + request.offsetMs,
+      startedAt: this.#parts.context.clock.wallMs() + request.offsetMs,
       duration: undefined,
     };
     let { period, past, named = [], earlier = [] } = state.record ?? {};

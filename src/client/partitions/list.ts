@@ -1,7 +1,7 @@
 /** Implements `client.listPartitions`. */
 
 import { partitionKeyPrefix } from '../../proto/coordination-key.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { listAll } from '../kv/pages.ts';
 import { groupPrefix } from '../listing/partition-keys.ts';
 import { type PartitionGroup, toPartitionGroups } from '../listing/partitions.ts';
@@ -14,10 +14,10 @@ export interface ListPartitionsOptions extends CallSettings {
 }
 
 export async function listPartitions(
-  core: Core,
+  context: ClientContext,
   { group, ...settings }: ListPartitionsOptions,
 ): Promise<readonly PartitionGroup[]> {
   const prefix = group === undefined ? partitionKeyPrefix : groupPrefix(group);
-  const { items } = await listAll<Uint8Array>(core, { prefix }, settings);
+  const { items } = await listAll<Uint8Array>(context, { prefix }, settings);
   return toPartitionGroups(items.map(({ key, bytes, createRevision }) => ({ key, value: bytes, createRevision })));
 }

@@ -10,7 +10,7 @@
  */
 import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { KeyValue } from '../kv/results.ts';
@@ -31,7 +31,7 @@ import { decodePlan, type Plan, type Planner } from './plan.ts';
 
 /** The state that an instance keeps when it loses its lease and joins again. */
 export interface Instance {
-  readonly core: Core;
+  readonly context: ClientContext;
   readonly watchPool: WatchStreamPool;
   readonly request: PartitionsRequest;
   /** Knows this instance's state: whether it is *new* (has run for less than its TTL), and what fails in it. */
@@ -90,8 +90,8 @@ export class Membership {
 
   /** Calls `#update` at each change of the view, and when a timer is due. Returns if a check finds the view stale. */
   async #followUntilStale(view: View): Promise<void> {
-    const { core, health } = this.#instance;
-    const { clock } = core;
+    const { context, health } = this.#instance;
+    const { clock } = context;
     let changed = new AbortController();
     const notify = async (): Promise<void> => {
       for await (const _ of view.changes()) changed.abort(null);
@@ -134,7 +134,7 @@ export class Membership {
     }
     // Only the oldest instance writes a plan, but all keep their planner informed, so that any can take over.
     instance.health.observe(members.toSpliced(ownIndex, 1));
-    const nowMs = instance.core.clock.monotonicMs();
+    const nowMs = instance.context.clock.monotonicMs();
     const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);
     const { derive, dueMs } = instance.planner.next(instance.plan, candidates, nowMs);
     // The view does not show the last write yet. Another write would compare the same old revision, and fail.
@@ -154,13 +154,13 @@ export class Membership {
 
   /** Has no effect if the key has changed since it was seen. In both cases, the view reports a change. */
   async #write(value: Uint8Array, { modRevision }: KeyValue): Promise<void> {
-    const { core, request } = this.#instance;
-    const key = instanceKey(request, core.namespace, this.#session.id);
+    const { context, request } = this.#instance;
+    const key = instanceKey(request, context.namespace, this.#session.id);
     const txn = {
       compare: [keyHas(key, 'modRevision', modRevision)],
       success: [{ requestPut: { key, value, ignoreLease: true } }],
     };
-    await this.#retry(() => core.calls.call('txn', txn, { kind: 'repeatable' }, { signal: this.#signal }));
+    await this.#retry(() => context.calls.call('txn', txn, { kind: 'repeatable' }, { signal: this.#signal }));
     this.#replacedRevision = modRevision;
   }
 
@@ -169,11 +169,11 @@ export class Membership {
    * number of keys, which reveals a deletion.
    */
   async #isCurrent({ revision, size }: View): Promise<boolean> {
-    const { core, request } = this.#instance;
-    const range = wireRange({ prefix: instancePrefix(request) }, core.namespace);
+    const { context, request } = this.#instance;
+    const range = wireRange({ prefix: instancePrefix(request) }, context.namespace);
     const missed = { ...range, minModRevision: revision + 1n, keysOnly: true };
     const plan = { kind: 'read', isUrgent: true } as const;
-    const { kvs, count } = await core.calls.call('range', missed, plan, { signal: this.#signal });
+    const { kvs, count } = await context.calls.call('range', missed, plan, { signal: this.#signal });
     return kvs.length === 0 && Number(count) === size;
   }
 
@@ -186,16 +186,16 @@ export class Membership {
    * - A call that times out while the event loop is blocked says nothing about the cluster, so the limit starts again.
    */
   async #retry<T>(action: () => Promise<T>): Promise<T> {
-    const { core, request } = this.#instance;
-    const limitMs = Math.max(this.#session.ttl, core.timeoutMs);
-    const pauses = new PauseDetector(core.clock);
-    let endMs = core.clock.monotonicMs() + limitMs;
+    const { context, request } = this.#instance;
+    const limitMs = Math.max(this.#session.ttl, context.timeoutMs);
+    const pauses = new PauseDetector(context.clock);
+    let endMs = context.clock.monotonicMs() + limitMs;
     const shouldRetry = (error: unknown): error is LeaseError => {
-      if (pauses.takePause()) endMs = core.clock.monotonicMs() + limitMs;
-      return isTransient(error) && (isAlarm(error) || core.clock.monotonicMs() < endMs);
+      if (pauses.takePause()) endMs = context.clock.monotonicMs() + limitMs;
+      return isTransient(error) && (isAlarm(error) || context.clock.monotonicMs() < endMs);
     };
     try {
-      return await retryOutages(core, { subject: request.subject, signal: this.#signal, shouldRetry }, action);
+      return await retryOutages(context, { subject: request.subject, signal: this.#signal, shouldRetry }, action);
     } finally {
       pauses.stop();
     }

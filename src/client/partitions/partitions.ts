@@ -12,7 +12,7 @@
 import { onAbort, withAnySignal } from '../abort.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
-import type { LeaseContext } from '../lease/lease.ts';
+import type { LeaseParts } from '../lease/lease.ts';
 import { encodeInstance } from '../listing/partition-keys.ts';
 import type { Locks } from '../lock/locks.ts';
 import { leaveTxn } from '../lock/queue-txns.ts';
@@ -29,14 +29,14 @@ import type { PartitionCallback, PartitionsRequest } from './options.ts';
 import { Planner } from './plan.ts';
 import { Workers } from './workers.ts';
 
-export interface PartitionsContext extends LeaseContext {
+export interface PartitionsParts extends LeaseParts {
   readonly watchPool: WatchStreamPool;
   readonly locks: Locks;
 }
 
 /** This instance's part in a group of partitions. Created by `client.partitions`. */
 export class Partitions implements AsyncDisposable {
-  readonly #context: PartitionsContext;
+  readonly #parts: PartitionsParts;
   readonly #request: PartitionsRequest;
   readonly #instance: Instance;
   readonly #workers: Workers;
@@ -44,26 +44,26 @@ export class Partitions implements AsyncDisposable {
   /** What `close` waits for: `#run`, and each `#leave` whose callbacks have not ended. None rejects. */
   readonly #tasks = new Set<Promise<void>>();
 
-  private constructor(context: PartitionsContext, request: PartitionsRequest, callback: PartitionCallback) {
-    const { core, watchPool, locks } = context;
+  private constructor(parts: PartitionsParts, request: PartitionsRequest, callback: PartitionCallback) {
+    const { context, watchPool, locks } = parts;
     const planner = new Planner(request.count, request.rebalanceDelayMs);
     const report = (error: unknown, partition: number): void => this.#report(error, partition);
-    const health = new Health(core.clock, locks.identify(request.options), request.ttlMs);
+    const health = new Health(context.clock, locks.identify(request.options), request.ttlMs);
     const newcomers = new Newcomers(request.ttlMs);
-    this.#context = context;
+    this.#parts = parts;
     this.#request = request;
-    this.#instance = { core, watchPool, request, health, newcomers, planner, plan: new Map() };
-    this.#workers = new Workers({ core, locks, request, callback, health, report });
+    this.#instance = { context, watchPool, request, health, newcomers, planner, plan: new Map() };
+    this.#workers = new Workers({ context, locks, request, callback, health, report });
   }
 
   /** @internal Use `client.partitions`. */
   static async open(
-    context: PartitionsContext,
+    parts: PartitionsParts,
     request: PartitionsRequest,
     callback: PartitionCallback,
   ): Promise<Partitions> {
-    const partitions = new Partitions(context, request, callback);
-    const session = await partitions.#join(undefined, waitToOpen(context.core, request));
+    const partitions = new Partitions(parts, request, callback);
+    const session = await partitions.#join(undefined, waitToOpen(parts.context, request));
     partitions.#instance.health.onJoined();
     partitions.#track(partitions.#run(session));
     return partitions;
@@ -91,7 +91,7 @@ export class Partitions implements AsyncDisposable {
 
   /** Takes part under the first session, and under a new one after each loss, until the instance is closed. */
   async #run(first: Session): Promise<void> {
-    const { clock, closed: clientClosed } = this.#context.core;
+    const { clock, closed: clientClosed } = this.#parts.context;
     const { signal } = this.#closed;
     const unsubscribes = [clientClosed, this.#request.options.signal].map((each) =>
       onAbort(each, () => void this.close()),
@@ -125,25 +125,25 @@ export class Partitions implements AsyncDisposable {
    * `invalid_argument` if the group has another number of partitions.
    */
   #join(lastLease: bigint | undefined, options: Omit<WaitOptions, 'subject'>): Promise<Session> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const request = this.#request;
     const attempt = async (signal: AbortSignal): Promise<Session> => {
-      const session = await openSession(this.#context, { ttl: request.ttlMs, signal });
+      const session = await openSession(this.#parts, { ttl: request.ttlMs, signal });
       try {
         const value = encodeInstance(this.#instance.health.state());
-        const txn = joinTxn(request, core.namespace, session.id, lastLease, value);
-        const response = await core.calls.call('txn', txn, { kind: 'repeatable' }, { signal });
-        if (!response.succeeded) throw countConflictError(request, core.namespace, response);
+        const txn = joinTxn(request, context.namespace, session.id, lastLease, value);
+        const response = await context.calls.call('txn', txn, { kind: 'repeatable' }, { signal });
+        if (!response.succeeded) throw countConflictError(request, context.namespace, response);
         return session;
       } catch (error) {
         void session.close();
-        if (hasCode(error, 'permission_denied')) throw deniedError(request, core.namespace, error);
+        if (hasCode(error, 'permission_denied')) throw deniedError(request, context.namespace, error);
         // The next attempt has a new lease, so it may succeed although this one has already ended.
         throw hasCode(error, 'lease_not_found') ? withFlags(error, { retryable: true }) : error;
       }
     };
     const waitOptions = { ...options, subject: request.subject, isCampaign: true };
-    return Wait.run(core, waitOptions, (wait) => wait.retry(() => attempt(wait.signal)));
+    return Wait.run(context, waitOptions, (wait) => wait.retry(() => attempt(wait.signal)));
   }
 
   /** Works on the instance's share until it is closed or cannot continue, and then rejects with the reason. */
@@ -169,7 +169,7 @@ export class Partitions implements AsyncDisposable {
    * are under the session, so it is closed only after the callbacks have ended.
    */
   async #leave(session: Session, reason: unknown): Promise<void> {
-    const { calls, namespace } = this.#context.core;
+    const { calls, namespace } = this.#parts.context;
     const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), undefined);
     await Promise.allSettled([
       this.#workers.stopAll(reason),

@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { isAbortOf, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import type { Clock } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { type PartitionTraceMessage, trace, traces } from '../diagnostics.ts';
 import { formatSeconds, hasCode, invalidArgument, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
@@ -22,8 +22,8 @@ import type { Health } from './health.ts';
 import { lockName } from './layout.ts';
 import type { PartitionCallback, PartitionContext, PartitionsRequest } from './options.ts';
 
-export interface WorkersContext {
-  readonly core: Core;
+export interface WorkersParts {
+  readonly context: ClientContext;
   readonly locks: Locks;
   readonly request: PartitionsRequest;
   readonly callback: PartitionCallback;
@@ -41,15 +41,15 @@ const stableMs = 60_000;
 const slowStopMs = 30_000;
 
 export class Workers {
-  readonly #context: WorkersContext;
+  readonly #parts: WorkersParts;
   /** Stops the worker of each partition in the share. */
   readonly #share = new Map<number, AbortController>();
   /** The workers that have not ended. None rejects. */
   readonly #running = new Set<Promise<void>>();
   readonly #callbacks = new AsyncLocalStorage<true>();
 
-  constructor(context: WorkersContext) {
-    this.#context = context;
+  constructor(parts: WorkersParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -101,11 +101,11 @@ export class Workers {
    * is likely to succeed, so it skips the first pause.
    */
   #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<unknown> {
-    const { core, locks, request, health } = this.#context;
+    const { context, locks, request, health } = this.#parts;
     let lastError: unknown;
     const report = (error: unknown): void => {
       lastError = error;
-      this.#context.report(error, partition);
+      this.#parts.report(error, partition);
     };
     let skipsPause = failures > 0 && !health.hasFailed;
     const pauseMs = (clock: Clock, earlier: number): number =>
@@ -114,26 +114,30 @@ export class Workers {
     const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
     const run = (): Promise<unknown> =>
       locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal, report));
-    return repeatInBackground(core.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, async () => {
-      skipsPause = false;
-      await retryOutages(core, { subject: request.subject, signal }, run).catch((error) => {
-        // A lost lock is not reported, because the callback has already learned of it through its signal.
-        if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error);
-        else lastError = error;
-      });
-      // The callback must run until it is stopped, so every other end is a failure.
-      return 'failed';
-    });
+    return repeatInBackground(
+      context.clock,
+      { signal, backoffMs: pauseMs, failures, stableMs, onFailure },
+      async () => {
+        skipsPause = false;
+        await retryOutages(context, { subject: request.subject, signal }, run).catch((error) => {
+          // A lost lock is not reported, because the callback has already learned of it through its signal.
+          if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error);
+          else lastError = error;
+        });
+        // The callback must run until it is stopped, so every other end is a failure.
+        return 'failed';
+      },
+    );
   }
 
   /** Calls the callback while the lock is held. Reports it if it throws, returns early or is slow to stop. */
   async #call(partition: number, held: Held, stop: AbortSignal, report: (error: unknown) => void): Promise<void> {
-    const { core, request, callback } = this.#context;
+    const { context, request, callback } = this.#parts;
     const { signal } = held;
     const unsubscribe = onAbort(stop, () => held.interrupt(stop.reason));
     let cancelReport = (): void => {};
     const stopTiming = onAbort(signal, () => {
-      const timer = core.clock.after(slowStopMs, () => report(slowStopError()), 'background');
+      const timer = context.clock.after(slowStopMs, () => report(slowStopError()), 'background');
       cancelReport = () => timer.cancel();
     });
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });

@@ -4,7 +4,7 @@
  */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { Lease } from '../lease/lease.ts';
@@ -35,7 +35,7 @@ const attemptsMax = 5;
 
 /** Rejects with a `LeaseError`: `lease_lost` if the lease is lost, `lease_not_found` if the cluster lacks it. */
 export async function putConditionally(
-  { calls, namespace }: Core,
+  { calls, namespace }: ClientContext,
   { key, value, lease, canWrite }: ConditionalPut,
   settings: CallSettings,
 ): Promise<ConditionalPutResult> {

@@ -3,7 +3,7 @@
  * are remembered until they are revoked, because the key may still be attached to one of them.
  */
 
-import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
+import { createLease, type Lease, type LeaseParts } from '../lease/lease.ts';
 import type { Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration } from '../values.ts';
@@ -34,22 +34,22 @@ const formerIdsMax = 8;
 
 class DedicatedLeaseSource implements LeaseSource {
   readonly exhausted = false;
-  readonly #context: LeaseContext;
+  readonly #parts: LeaseParts;
   readonly #ttl: Duration;
   /** Earlier leases that have not been revoked yet, newest last. */
   #formerIds: bigint[] = [];
   #lease: Lease | undefined;
   #isNewlyGranted = false;
 
-  constructor(context: LeaseContext, ttl: Duration) {
-    this.#context = context;
+  constructor(parts: LeaseParts, ttl: Duration) {
+    this.#parts = parts;
     this.#ttl = ttl;
   }
 
   async lease(settings: CallSettings): Promise<Lease> {
     if (this.#lease?.held() !== true) this.detach();
     this.#isNewlyGranted = this.#lease === undefined;
-    this.#lease ??= await createLease(this.#context, { ...settings, ttl: this.#ttl });
+    this.#lease ??= await createLease(this.#parts, { ...settings, ttl: this.#ttl });
     return this.#lease;
   }
 
@@ -78,7 +78,7 @@ class DedicatedLeaseSource implements LeaseSource {
   }
 
   put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult> {
-    return putConditionally(this.#context.core, put, settings);
+    return putConditionally(this.#parts.context, put, settings);
   }
 
   async release(): Promise<void> {
@@ -87,7 +87,7 @@ class DedicatedLeaseSource implements LeaseSource {
   }
 
   async #revokeFormer(): Promise<void> {
-    await Promise.all(this.#formerIds.splice(0).map((id) => this.#context.calls.revoke(id).catch(() => {})));
+    await Promise.all(this.#formerIds.splice(0).map((id) => this.#parts.calls.revoke(id).catch(() => {})));
   }
 }
 
@@ -95,8 +95,8 @@ class SessionLeaseSource implements LeaseSource {
   readonly #key: SessionKey;
   readonly #lease: Lease;
 
-  constructor({ core }: LeaseContext, { lease }: Session) {
-    this.#key = new SessionKey(core, lease);
+  constructor({ context }: LeaseParts, { lease }: Session) {
+    this.#key = new SessionKey(context, lease);
     this.#lease = lease;
   }
 
@@ -131,8 +131,8 @@ class SessionLeaseSource implements LeaseSource {
   }
 }
 
-export function createLeaseSource(context: LeaseContext, sessionOrTtl: Session | Duration): LeaseSource {
+export function createLeaseSource(parts: LeaseParts, sessionOrTtl: Session | Duration): LeaseSource {
   return typeof sessionOrTtl === 'object'
-    ? new SessionLeaseSource(context, sessionOrTtl)
-    : new DedicatedLeaseSource(context, sessionOrTtl);
+    ? new SessionLeaseSource(parts, sessionOrTtl)
+    : new DedicatedLeaseSource(parts, sessionOrTtl);
 }

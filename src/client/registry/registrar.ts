@@ -10,7 +10,7 @@
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { closedError, type LeaseError, wrapError } from '../errors.ts';
-import type { Lease, LeaseContext } from '../lease/lease.ts';
+import type { Lease, LeaseParts } from '../lease/lease.ts';
 import type { Limiter } from '../limiter.ts';
 import { recordRetry } from '../refusals.ts';
 import { type Attempt, repeatInBackground } from '../repeat.ts';
@@ -23,7 +23,7 @@ import type { DesiredValue } from './desired-value.ts';
 import type { RegistrationLostReason } from './events.ts';
 import type { LeaseSource } from './lease-source.ts';
 
-export interface RegistrationContext extends LeaseContext {
+export interface RegistrationParts extends LeaseParts {
   readonly watchPool: WatchStreamPool;
   /** Limits the registrations of a client that are making their first put. The others wait before they get a lease. */
   readonly starting: Limiter;
@@ -64,15 +64,15 @@ interface Loss {
 }
 
 export class Registrar {
-  readonly #context: RegistrationContext;
+  readonly #parts: RegistrationParts;
   readonly #options: RegistrarOptions;
   readonly #stop = new AbortController();
   #current: RegisteredKey | undefined;
   #failure: LeaseError | undefined;
   #loop: Promise<void> = Promise.resolve();
 
-  constructor(context: RegistrationContext, options: RegistrarOptions) {
-    this.#context = context;
+  constructor(parts: RegistrationParts, options: RegistrarOptions) {
+    this.#parts = parts;
     this.#options = options;
   }
 
@@ -108,7 +108,7 @@ export class Registrar {
   }
 
   async #run(first: RegisteredKey): Promise<void> {
-    const { closed, clock } = this.#context.core;
+    const { closed, clock } = this.#parts.context;
     const { leaseSource, desired, onLost, onRegistered } = this.#options;
     const unsubscribe = onAbort(closed, () => this.#stop.abort());
     for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined;) {
@@ -148,7 +148,7 @@ export class Registrar {
   /** Resolves when the key is deleted or taken by another client. If the signal aborts, the result is meaningless. */
   async #watchKey({ key, lease, revision }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
     try {
-      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {
+      for await (const event of new Watch(this.#parts.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete') return { reason: 'deleted' };
         if (event.type === 'progress') continue;
         // A `resync` replaces events that were compacted, and lists the key if it still exists.
@@ -180,19 +180,21 @@ export class Registrar {
         const error = wrapError(cause);
         if (error.code === 'lease_not_found') return { reason: 'deleted' };
         if (!isPermanent(error)) {
-          recordRetry(this.#context.core, 'the update of a registration', error);
+          recordRetry(this.#parts.context, 'the update of a registration', error);
           return 'failed';
         }
         write.onRejected(error);
       }
       return 'succeeded';
     };
-    return (await repeatInBackground(this.#context.core.clock, { signal, backoffMs }, attempt)) ?? { reason: 'closed' };
+    return (
+      (await repeatInBackground(this.#parts.context.clock, { signal, backoffMs }, attempt)) ?? { reason: 'closed' }
+    );
   }
 
   /** Puts the key again. Returns undefined if the registration is closed. */
   async #reregister({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
-    const { core } = this.#context;
+    const { context } = this.#parts;
     const { signal } = this.#stop;
     const { leaseSource } = this.#options;
     const canWrite: ConditionalPut['canWrite'] = (existing) =>
@@ -205,13 +207,17 @@ export class Registrar {
         await this.#waitUntilFree(result, signal);
       } catch (error) {
         this.#failure = wrapError(error);
-        recordRetry(core, 'a registration', this.#failure);
+        recordRetry(context, 'a registration', this.#failure);
       }
       return leaseSource.exhausted ? 'done' : 'failed';
     };
     if (conflict !== undefined) await this.#waitUntilFree(conflict, signal);
     if (leaseSource.exhausted) return undefined;
-    const result = await repeatInBackground(core.clock, { signal, backoffMs, failures: failuresBefore + 1 }, attempt);
+    const result = await repeatInBackground(
+      context.clock,
+      { signal, backoffMs, failures: failuresBefore + 1 },
+      attempt,
+    );
     return result === 'done' ? undefined : result;
   }
 
@@ -246,7 +252,7 @@ export class Registrar {
   /** Resolves when the key is deleted, the watch fails or `signal` aborts. The caller's put checks that it is free. */
   async #waitUntilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
     try {
-      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {
+      for await (const event of new Watch(this.#parts.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete' || (event.type === 'resync' && event.items.length === 0)) return;
       }
     } catch (error) {

@@ -10,7 +10,7 @@ import type { Duration, KeyLike } from '../values.ts';
 import { DesiredValue } from './desired-value.ts';
 import { RegisteredEvent, RegistrationLostEvent } from './events.ts';
 import { createLeaseSource, type LeaseSource } from './lease-source.ts';
-import { Registrar, type RegistrationContext } from './registrar.ts';
+import { Registrar, type RegistrationParts } from './registrar.ts';
 
 /** `signal` and `timeout` apply to the first put; the registration itself lasts until it is closed. */
 export interface RegisterSettings extends CallSettings {
@@ -44,16 +44,16 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   readonly #registrar: Registrar;
 
   private constructor(
-    context: RegistrationContext,
+    parts: RegistrationParts,
     spec: RegistrationSpec<T>,
     desired: DesiredValue,
     leaseSource: LeaseSource,
   ) {
     super();
     this.#spec = spec;
-    this.#timeoutMs = context.core.timeoutMs;
+    this.#timeoutMs = parts.context.timeoutMs;
     this.#desired = desired;
-    this.#registrar = new Registrar(context, {
+    this.#registrar = new Registrar(parts, {
       keyOf: spec.keyOf,
       leaseSource,
       desired: this.#desired,
@@ -64,22 +64,22 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
 
   /** @internal Use `client.register`. Rejects, and leaves no key behind, if the first put fails. */
   static async open<T>(
-    context: RegistrationContext,
+    parts: RegistrationParts,
     spec: RegistrationSpec<T>,
     { ttl, session, ...settings }: RegisterSettings,
   ): Promise<Registration<T>> {
     if (session !== undefined && ttl !== undefined) {
       throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
     }
-    const { core, starting } = context;
-    const desired = new DesiredValue(spec.encode(spec.value), core.clock);
-    const deadline = Deadline.of(core, settings);
+    const { context, starting } = parts;
+    const desired = new DesiredValue(spec.encode(spec.value), context.clock);
+    const deadline = Deadline.of(context, settings);
     // A program may register thousands of keys at once, so `starting` limits the first puts that are in progress.
-    if (!starting.tryAcquire(1)) await core.calls.waitForPermit(starting, 1, deadline);
+    if (!starting.tryAcquire(1)) await context.calls.waitForPermit(starting, 1, deadline);
     let hasResponse = true;
     try {
-      const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
-      const registration = new Registration(context, spec, desired, leaseSource);
+      const leaseSource = createLeaseSource(parts, session ?? ttl ?? defaultSessionTtl);
+      const registration = new Registration(parts, spec, desired, leaseSource);
       await registration.#registrar.start({ deadline });
       return registration;
     } catch (error) {

@@ -15,7 +15,7 @@ import type { Change } from '../watch/changes.ts';
 import { isPermanentError } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
 import { type Instance, type InstanceInput, type Layout, type LayoutName, resolveLayout } from './layout.ts';
-import type { RegistrationContext } from './registrar.ts';
+import type { RegistrationParts } from './registrar.ts';
 import { type RegisterSettings, Registration } from './registration.ts';
 
 export interface RegistryOptions {
@@ -45,14 +45,14 @@ export interface FollowOptions {
 
 /** A service registry. Created by `client.registry()`; sends no request until it is used. */
 export class Registry {
-  readonly #context: RegistrationContext;
+  readonly #parts: RegistrationParts;
   readonly #layout: Layout;
   readonly #prefix: string;
   readonly #ttl: Duration | undefined;
 
   /** @internal */
-  constructor(context: RegistrationContext, { format = 'grpc-naming', prefix, ttl }: RegistryOptions) {
-    this.#context = context;
+  constructor(parts: RegistrationParts, { format = 'grpc-naming', prefix, ttl }: RegistryOptions) {
+    this.#parts = parts;
     this.#layout = resolveLayout(format);
     this.#prefix = prefix ?? this.#layout.prefix;
     this.#ttl = ttl;
@@ -85,12 +85,16 @@ export class Registry {
       value: instance,
     };
     const { ttl = settings.session === undefined ? this.#ttl : undefined } = settings;
-    return await Registration.open(this.#context, spec, { ...settings, ttl });
+    return await Registration.open(this.#parts, spec, { ...settings, ttl });
   }
 
   /** Lists the current instances of a service, in key order. Those of `users/admin` are not instances of `users`. */
   async instances(service: string, settings: CallSettings = {}): Promise<readonly Instance[]> {
-    const { items } = await listAll<Uint8Array>(this.#context.core, { prefix: this.#servicePrefix(service) }, settings);
+    const { items } = await listAll<Uint8Array>(
+      this.#parts.context,
+      { prefix: this.#servicePrefix(service) },
+      settings,
+    );
     return this.#toInstances(service, items);
   }
 
@@ -105,7 +109,7 @@ export class Registry {
     service: string,
     { signal, onError, gone: onRemoved }: FollowOptions = {},
   ): AsyncGenerator<readonly Instance[], void, undefined> {
-    const { closed } = this.#context.core;
+    const { closed } = this.#parts.context;
     const stop = new AbortController();
     const unsubscribes = [signal, closed].map((source) => onAbort(source, () => stop.abort()));
     try {
@@ -159,7 +163,7 @@ export class Registry {
 
   /** Opens a view of the service's keys, with retries. Returns undefined if the signal aborts first. */
   async #openView(service: string, signal: AbortSignal, onError: FollowOptions['onError']): Promise<View | undefined> {
-    const { watchPool, core } = this.#context;
+    const { watchPool, context } = this.#parts;
     const range = { prefix: this.#servicePrefix(service) };
     const shouldRetry = (cause: unknown): cause is LeaseError => {
       const error = wrapError(cause);
@@ -169,7 +173,7 @@ export class Registry {
     };
     const options = { subject: `the watch of service ${JSON.stringify(service)}`, signal, shouldRetry };
     try {
-      return await retryOutages(core, options, () => View.open(watchPool, range, undefined, { signal }));
+      return await retryOutages(context, options, () => View.open(watchPool, range, undefined, { signal }));
     } catch (error) {
       if (signal.aborted) return undefined;
       throw wrapError(error);

@@ -4,7 +4,7 @@
  * remove a later write however late it arrives.
  */
 import { backoffMs } from '../backoff.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { wrapError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
 import type { Lease } from '../lease/lease.ts';
@@ -20,7 +20,7 @@ import { type ConditionalPut, type ConditionalPutResult, putConditionally } from
 const openByLease = new WeakMap<Lease, Set<SessionKey>>();
 
 export class SessionKey {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #lease: Lease;
   readonly #open: Set<SessionKey>;
   /** Includes the namespace. Empty before the first put. */
@@ -30,8 +30,8 @@ export class SessionKey {
   /** A put without a response may have given the key a later revision. */
   #isInDoubt = false;
 
-  constructor(core: Core, lease: Lease) {
-    this.#core = core;
+  constructor(context: ClientContext, lease: Lease) {
+    this.#context = context;
     this.#lease = lease;
     this.#open = openByLease.get(lease) ?? new Set();
     openByLease.set(lease, this.#open);
@@ -39,10 +39,10 @@ export class SessionKey {
 
   /** Runs `putConditionally`, and records what it wrote. */
   async put(put: ConditionalPut, settings: CallSettings): Promise<ConditionalPutResult> {
-    this.#key = wireKey(put.key, this.#core.namespace);
+    this.#key = wireKey(put.key, this.#context.namespace);
     this.#open.add(this);
     try {
-      const result = await putConditionally(this.#core, put, settings);
+      const result = await putConditionally(this.#context, put, settings);
       if (result.owned) {
         this.#revision = result.revision;
         this.#isInDoubt = false;
@@ -63,7 +63,7 @@ export class SessionKey {
   }
 
   async #deleteLater(): Promise<void> {
-    await repeatInBackground(this.#core.clock, { signal: this.#lease.signal, backoffMs, failures: 1 }, async () =>
+    await repeatInBackground(this.#context.clock, { signal: this.#lease.signal, backoffMs, failures: 1 }, async () =>
       (await this.#tryDelete({ acceptsNewer: this.#isInDoubt })) ? 'done' : 'failed',
     );
   }
@@ -94,7 +94,7 @@ export class SessionKey {
       success: [{ requestDeleteRange: { key } }],
       failure: [{ requestRange: { key } }],
     };
-    const { responses } = await this.#core.calls.call('txn', request, { kind: 'once', isUrgent: true });
+    const { responses } = await this.#context.calls.call('txn', request, { kind: 'once', isUrgent: true });
     const current = responses[0]?.responseRange?.kvs[0];
     return current?.lease === lease.id && lease.held() ? current.modRevision : undefined;
   }

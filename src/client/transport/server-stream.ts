@@ -1,6 +1,6 @@
 /** Server-streaming RPCs, with backpressure: the socket is read only as fast as the caller consumes responses. */
 import { onAbort } from '../abort.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { cancelledError, toLeaseError } from '../errors.ts';
 import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
@@ -11,7 +11,7 @@ import type { StreamCall, StreamSink } from './channel.ts';
  * member could not continue the stream. The client's timeout applies only until a member is reached.
  */
 export async function* streamResponses<N extends CallName>(
-  core: Core,
+  context: ClientContext,
   name: N,
   request: RequestOf<N>,
   signal?: AbortSignal,
@@ -35,7 +35,7 @@ export async function* streamResponses<N extends CallName>(
   };
   const unsubscribe = signal === undefined ? (): void => {} : onAbort(signal, () => end(cancelledError(signal)));
   try {
-    const opened = await core.streams.open(name, sink, { timeoutMs: core.timeoutMs, signal });
+    const opened = await context.streams.open(name, sink, { timeoutMs: context.timeoutMs, signal });
     call = opened.call;
     call.write(encode(request));
     call.end();

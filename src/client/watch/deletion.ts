@@ -35,6 +35,6 @@ export function watchForDeletion(
     else if (event.type === 'resync' && !event.items.some((kv) => kv.createRevision === token)) resolve(undefined);
   };
   const options = { from: revision + 1n, only: 'delete' } as const;
-  const subscription = new Subscription(pool, withoutNamespace(key, pool.core.namespace), options, { onEvent });
+  const subscription = new Subscription(pool, withoutNamespace(key, pool.context.namespace), options, { onEvent });
   return subscription;
 }

@@ -9,7 +9,7 @@ import { onAbort } from '../abort.ts';
 import { inBackground } from '../background.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import type { Timer } from '../clock.ts';
-import type { Core } from '../core.ts';
+import type { ClientContext } from '../context.ts';
 import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } from '../errors.ts';
 import { recordRetry } from '../refusals.ts';
 import type { Channel, StreamSink } from '../transport/channel.ts';
@@ -39,22 +39,22 @@ interface OpenWatch {
 }
 
 export class WatchStreamPool {
-  readonly core: Core;
+  readonly context: ClientContext;
   readonly #openWatches = new Set<OpenWatch>();
   readonly #groups: WatchGroup[] = [];
   readonly #groupBySubscriber = new Map<Subscriber, WatchGroup>();
   readonly #parallelStreams: number;
 
   /** While all streams are busy, further ones are opened, up to `parallelStreams`. */
-  constructor(core: Core, parallelStreams = 1) {
-    this.core = core;
+  constructor(context: ClientContext, parallelStreams = 1) {
+    this.context = context;
     this.#parallelStreams = parallelStreams;
-    onAbort(core.closed, () => this.#close());
+    onAbort(context.closed, () => this.#close());
   }
 
   /** Registers a watch to be notified when the client is closed. `join` puts it on a stream. */
   add(watch: OpenWatch): void {
-    if (this.core.closed.aborted) watch.clientClosed(closedError('the client'));
+    if (this.context.closed.aborted) watch.clientClosed(closedError('the client'));
     else this.#openWatches.add(watch);
   }
 
@@ -64,7 +64,7 @@ export class WatchStreamPool {
 
   /** Creates the watch on a stream, and on a new stream whenever that one breaks, until `leave` is called. */
   join(subscriber: Subscriber): void {
-    if (this.core.closed.aborted) return;
+    if (this.context.closed.aborted) return;
     const group = this.#chooseGroup();
     this.#groupBySubscriber.set(subscriber, group);
     group.join(subscriber);
@@ -90,7 +90,7 @@ export class WatchStreamPool {
     const idle = withRoom.find(({ backlog }) => backlog < busyBacklog);
     if (idle !== undefined) return idle;
     if (withRoom.length >= this.#parallelStreams) return withRoom.reduce((a, b) => (b.backlog < a.backlog ? b : a));
-    const group = new WatchGroup(this.core);
+    const group = new WatchGroup(this.context);
     this.#groups.push(group);
     return group;
   }
@@ -104,7 +104,7 @@ export class WatchStreamPool {
 
 /** A group of watches that share one stream, which is reopened when it breaks. */
 class WatchGroup {
-  readonly #core: Core;
+  readonly #context: ClientContext;
   readonly #subscribers = new Set<Subscriber>();
   #stream: WatchStream | undefined;
   /** The connection of `#stream`, once that is open. */
@@ -114,8 +114,8 @@ class WatchGroup {
   /** Set during the backoff before the next stream. */
   #timer: Timer | undefined;
 
-  constructor(core: Core) {
-    this.#core = core;
+  constructor(context: ClientContext) {
+    this.#context = context;
   }
 
   get size(): number {
@@ -141,7 +141,7 @@ class WatchGroup {
   reauthenticate(subscriber: Subscriber): void {
     const stale = new LeaseError('invalid_auth_token', 'a watch was rejected', { retryable: true });
     // Reporting this error makes the client discard its token, so that the next stream gets a new one.
-    if (this.#channel !== undefined) this.#core.streams.reportFailure(this.#channel, stale);
+    if (this.#channel !== undefined) this.#context.streams.reportFailure(this.#channel, stale);
     this.#subscribers.add(subscriber);
     this.close();
     this.#open();
@@ -160,7 +160,7 @@ class WatchGroup {
 
   /** Opens a new stream for all watches. Its callbacks may run after it has been replaced, so they check `#stream`. */
   #open(): void {
-    const { streams, closed } = this.#core;
+    const { streams, closed } = this.#context;
     let channel: Channel | undefined;
     let streamFailure: LeaseError | undefined;
     // leasehold's own Watch service also reports why keys were deleted. It is tried unless the member is known to lack
@@ -171,7 +171,7 @@ class WatchGroup {
       return requestsCauses ? 'watchCauses' : 'watch';
     };
     const onEnd = (failure: CallFailure | undefined): void => {
-      const error = this.#core.calls.classify(streamError(failure));
+      const error = this.#context.calls.classify(streamError(failure));
       if (error.code === 'unimplemented' && requestsCauses) {
         if (this.#stream === stream) this.#open();
         return;
@@ -215,11 +215,11 @@ class WatchGroup {
       for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, false);
       return;
     }
-    recordRetry(this.#core, 'a watch', error);
+    recordRetry(this.#context, 'a watch', error);
     this.#failures = stream.hasResponded ? 0 : this.#failures + 1;
-    this.#timer = this.#core.clock.after(retryBackoffMs(this.#core.clock, this.#failures), () => {
+    this.#timer = this.#context.clock.after(retryBackoffMs(this.#context.clock, this.#failures), () => {
       this.#timer = undefined;
-      if (this.#subscribers.size > 0 && !this.#core.closed.aborted) this.#open();
+      if (this.#subscribers.size > 0 && !this.#context.closed.aborted) this.#open();
     });
   }
 }

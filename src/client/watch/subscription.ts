@@ -75,7 +75,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
   /** Starts at once. Throws `invalid_argument`. */
   constructor(pool: WatchStreamPool, range: KeyRange, options: WatchOptions<T>, listener: WatchListener<T>) {
     const { from = 0n, codec, signal } = options;
-    const { namespace } = pool.core;
+    const { namespace } = pool.context;
     this.#pool = pool;
     this.#range = range;
     this.#wireRange = wireRange(range, namespace);
@@ -149,7 +149,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
 
   /** The member has rejected the watch (`onCreate`) or ended it later, or the stream has failed for good. */
   cancelled(cause: LeaseError, onCreate: boolean): void {
-    const error = this.#pool.core.calls.classify(cause);
+    const error = this.#pool.context.calls.classify(cause);
     // Older versions of etcd return "permission denied" for an expired auth token.
     const mayBeStaleToken = needsNewToken(error) || (error.code === 'permission_denied' && onCreate);
     if (mayBeStaleToken && !this.#reauthenticated) {
@@ -172,11 +172,11 @@ export class Subscription<T = Uint8Array> implements Subscriber {
 
   /** Reads all current keys at one revision, and continues after it. */
   async #resync(): Promise<void> {
-    const { core } = this.#pool;
+    const { context } = this.#pool;
     const { codec } = this.#options;
     while (!this.#hasEnded) {
       try {
-        const { items, revision } = await listAll(core, this.#range, { codec, signal: this.#stopSignal() });
+        const { items, revision } = await listAll(context, this.#range, { codec, signal: this.#stopSignal() });
         if (this.#hasEnded) return;
         this.#position.restart(revision);
         this.#listener.onEvent({ type: 'resync', items, revision });
@@ -196,9 +196,9 @@ export class Subscription<T = Uint8Array> implements Subscriber {
   }
 
   async #backOff(error: LeaseError): Promise<void> {
-    const { core } = this.#pool;
-    recordRetry(core, 'a watch', error);
-    await sleep(core.clock, retryBackoffMs(core.clock, this.#failures++), this.#stopSignal());
+    const { context } = this.#pool;
+    recordRetry(context, 'a watch', error);
+    await sleep(context.clock, retryBackoffMs(context.clock, this.#failures++), this.#stopSignal());
   }
 
   #stopSignal(): AbortSignal {

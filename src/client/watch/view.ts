@@ -42,7 +42,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     initial: Page<T>,
     { withLocks }: RangeOptions,
   ) {
-    const { namespace } = pool.core;
+    const { namespace } = pool.context;
     const isDataOnly = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
     // Locks keep their keys among the data. A view hides those, unless it has `withLocks` or is of a single key.
     this.#isLeftOut = ({ key, lease, bytes }) =>
@@ -60,7 +60,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     codec: Codec<T> | undefined,
     settings: RangeOptions & CallSettings,
   ): Promise<View<T>> {
-    return new View(pool, range, codec, await listAll(pool.core, range, { ...settings, codec }), settings);
+    return new View(pool, range, codec, await listAll(pool.context, range, { ...settings, codec }), settings);
   }
 
   /** Reads a key from the map, without a request; undefined if it does not exist. */

@@ -12,7 +12,7 @@ import { loadTlsOptions } from './tls.ts';
 export async function openKeySource(context: Context, isLocal: boolean): Promise<KeySource> {
   const { call, values, interrupted } = context;
   const settings = { signal: interrupted };
-  const look = await (await context.client()).core.calls.callIfServed('look', {}, localRead, settings);
+  const look = await (await context.client()).clientContext.calls.callIfServed('look', {}, localRead, settings);
   return {
     limits: look?.readable,
     async read(range) {

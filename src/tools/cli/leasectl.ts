@@ -175,11 +175,11 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     },
     clientFor: openClient,
     call: async (name, request, plan, settings) => {
-      const { core } = await context.client();
-      return await core.calls.call(name, request, typeof plan === 'string' ? { kind: plan } : plan, settings);
+      const { clientContext } = await context.client();
+      return await clientContext.calls.call(name, request, typeof plan === 'string' ? { kind: plan } : plan, settings);
     },
     readFrom: async (endpoint, name, request) =>
-      (await openClient([endpoint])).core.calls.call(name, request, localRead),
+      (await openClient([endpoint])).clientContext.calls.call(name, request, localRead),
     endpoints: async () => {
       configuredEndpoints ??= resolveEndpoints();
       if (!command.flags?.some(({ name }) => name === 'cluster') || !values.isOn('cluster')) {

@@ -4,7 +4,7 @@
  * previous response. A compare cannot tell a deleted key from one that never existed, so a late put can still recreate
  * a deleted key.
  */
-import type { Core } from '../../client/core.ts';
+import type { ClientContext } from '../../client/context.ts';
 import { hasCode, type LeaseError } from '../../client/errors.ts';
 import { isRefusal } from '../../client/refusals.ts';
 import { retryOutages } from '../../client/retry-outages.ts';
@@ -18,15 +18,15 @@ type Operations = readonly Sparse<RequestOp>[];
 const attemptsMax = 5;
 
 export class MirrorWriter {
-  readonly #core: Core;
+  readonly #clientContext: ClientContext;
   readonly #signal: AbortSignal;
   /** The destination's revision in the last response. */
   #revision = 0n;
   /** Compares need read permission, which the destination's user may lack. */
   #canCompare = true;
 
-  constructor(core: Core, signal: AbortSignal) {
-    this.#core = core;
+  constructor(clientContext: ClientContext, signal: AbortSignal) {
+    this.#clientContext = clientContext;
     this.#signal = signal;
   }
 
@@ -34,7 +34,7 @@ export class MirrorWriter {
   write(success: Operations): Promise<void> {
     const shouldRetry = (error: unknown): error is LeaseError => isRefusal(error) && !error.mayHaveApplied;
     const options = { subject: 'a write to the destination', signal: this.#signal, shouldRetry };
-    return retryOutages(this.#core, options, () => this.#write(success));
+    return retryOutages(this.#clientContext, options, () => this.#write(success));
   }
 
   /** If compares cannot be used, a txn without a response is not repeated. */
@@ -47,7 +47,12 @@ export class MirrorWriter {
       if (hasCode(error, 'permission_denied')) this.#canCompare = false;
       else if (!hasCode(error, 'request_too_large')) throw error;
     }
-    const response = await this.#core.calls.call('txn', { success }, { kind: 'once' }, { signal: this.#signal });
+    const response = await this.#clientContext.calls.call(
+      'txn',
+      { success },
+      { kind: 'once' },
+      { signal: this.#signal },
+    );
     this.#revision = getHeader(response).revision;
   }
 
@@ -58,7 +63,7 @@ export class MirrorWriter {
       modRevision: this.#revision + 1n,
     };
     const compare = success.map((op) => ({ key: (op.requestPut ?? op.requestDeleteRange)?.key, ...unchanged }));
-    const response = await this.#core.calls.call(
+    const response = await this.#clientContext.calls.call(
       'txn',
       { compare, success },
       { kind: 'repeatable' },

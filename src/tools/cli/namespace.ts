@@ -15,14 +15,14 @@ export async function callOnKeys<N extends 'range' | 'put' | 'deleteRange' | 'tx
   plan: RetryPlan,
   settings: CallSettings = {},
 ): Promise<ResponseOf<N>> {
-  const { core } = await context.client();
-  const prefixed = addNamespace(request, core.namespace);
-  const call = new DataCall(core, typeof plan === 'string' ? { kind: plan } : plan, settings);
+  const { clientContext } = await context.client();
+  const prefixed = addNamespace(request, clientContext.namespace);
+  const call = new DataCall(clientContext, typeof plan === 'string' ? { kind: plan } : plan, settings);
   const response =
     name === 'put'
       ? await context.call(name, prefixed, plan, settings)
       : await call[name as Exclude<N, 'put'>](prefixed);
-  return removeNamespace(response as ResponseOf<N>, core.namespace);
+  return removeNamespace(response as ResponseOf<N>, clientContext.namespace);
 }
 
 export function addNamespace<Request>(request: Request, namespace: Uint8Array): Request {

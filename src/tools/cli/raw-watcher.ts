@@ -107,10 +107,12 @@ export class RawWatcher implements Subscriber {
   }
 
   async #retry(error: LeaseError): Promise<void> {
-    const { core } = this.#streams;
-    recordRetry(core, 'a watch', error);
+    const { context: clientContext } = this.#streams;
+    recordRetry(clientContext, 'a watch', error);
     this.#streams.leave(this);
-    await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core.clock, this.#failures++), resolve));
+    await new Promise<void>(
+      (resolve) => void clientContext.clock.after(retryBackoffMs(clientContext.clock, this.#failures++), resolve),
+    );
     if (this.#end === undefined) this.#streams.join(this);
   }
 

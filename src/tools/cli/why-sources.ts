@@ -2,7 +2,7 @@
 
 import type { Suggestion } from '../../base/shell.ts';
 import type { Timer } from '../../client/clock.ts';
-import type { Core } from '../../client/core.ts';
+import type { ClientContext } from '../../client/context.ts';
 import { hasCode, LeaseError } from '../../client/errors.ts';
 import { escapeControls } from '../../client/listing/escape.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
@@ -33,12 +33,12 @@ const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND
 
 export async function openWhySources(context: Context, namespace: string): Promise<Sources<WireReport>> {
   const members = await listMemberEndpoints(context);
-  return new WhySources(context, (await context.client()).core, members, namespace);
+  return new WhySources(context, (await context.client()).clientContext, members, namespace);
 }
 
 class WhySources implements Sources<WireReport> {
   readonly #context: Context;
-  readonly #core: Core;
+  readonly #clientContext: ClientContext;
   readonly #members: readonly MemberEndpoint[];
   readonly #namespace: string;
   /** Set when a read has found no leader, so that later ones do not wait for one again. */
@@ -46,15 +46,15 @@ class WhySources implements Sources<WireReport> {
   /** The name that was replayed last. */
   #name: string | undefined;
 
-  constructor(context: Context, core: Core, members: readonly MemberEndpoint[], namespace: string) {
+  constructor(context: Context, clientContext: ClientContext, members: readonly MemberEndpoint[], namespace: string) {
     this.#context = context;
-    this.#core = core;
+    this.#clientContext = clientContext;
     this.#members = members;
     this.#namespace = namespace;
   }
 
   nowMs(): number {
-    return this.#core.clock.wallMs();
+    return this.#clientContext.clock.wallMs();
   }
 
   suggest(command: string, target: Suggestion): string {
@@ -156,11 +156,11 @@ class WhySources implements Sources<WireReport> {
 
   /** Replays the events from the last compaction to at least `revisionMin`, and returns the revision reached. */
   async #watch(range: KeyRange, revisionMin: bigint, tracker: HolderTracker): Promise<bigint> {
-    const streams = new WatchStreamPool(this.#core);
+    const streams = new WatchStreamPool(this.#clientContext);
     // A member responds to a progress request only after it has sent all pending events, so that response marks the end
     // of the history.
     const requestProgress = (): Timer =>
-      this.#core.clock.after(progressIntervalMs, () => {
+      this.#clientContext.clock.after(progressIntervalMs, () => {
         streams.requestProgress();
         progressTimer = requestProgress();
       });

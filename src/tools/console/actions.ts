@@ -13,7 +13,7 @@ import { administrative } from '../../proto/administrative.ts';
 import { mayBeData } from '../../proto/lock-key.ts';
 import { connectionFlags } from './api.ts';
 import { capitalize, formatDelay, formatError, formatOccurrence, formatUser, withLocalOccurrence } from './format.ts';
-import { libraryCore } from './library.ts';
+import { libraryContext } from './library.ts';
 import { commandName, currentScope, isDenial, shownName } from './scope.ts';
 import type { Job } from './survey.ts';
 
@@ -77,7 +77,7 @@ export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: Loc
       // The value of an election's key or of another client's lock is not ours to change.
       const lastValue =
         host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller() });
-      const hasEnded = await new Cleanup(libraryCore('')).delete({ key, token, lastValue }, {}, administrative);
+      const hasEnded = await new Cleanup(libraryContext('')).delete({ key, token, lastValue }, {}, administrative);
       return hasEnded
         ? `The ${noun} of ${who} with the token ${token} has ended.`
         : `The ${noun} with the token ${token} had already ended. Nothing was changed.`;
@@ -159,7 +159,7 @@ export function resumeJob(job: Job): Action {
 }
 
 function control({ namespace, name }: Job): JobControl {
-  return new JobControl(libraryCore(namespace), name, caller());
+  return new JobControl(libraryContext(namespace), name, caller());
 }
 
 export function jobCommand(command: string, { namespace, name }: Job, flags: Flags = {}): string {

@@ -3,7 +3,7 @@
  * exactly as `leasectl` does. That code needs only transactions and a clock.
  */
 import { systemClock } from '../../client/clock.ts';
-import type { Core } from '../../client/core.ts';
+import type { ClientContext } from '../../client/context.ts';
 import { LeaseError } from '../../client/errors.ts';
 import type { CallPlan } from '../../client/transport/calls.ts';
 import type { RequestOf } from '../../client/wire/codec.ts';
@@ -23,14 +23,14 @@ interface JsonTxn {
   readonly recovery_revision?: string;
 }
 
-export function libraryCore(namespace: string): Core {
-  const core: Pick<Core, 'clock' | 'namespace' | 'closed'> & { readonly calls: object } = {
+export function libraryContext(namespace: string): ClientContext {
+  const clientContext: Pick<ClientContext, 'clock' | 'namespace' | 'closed'> & { readonly calls: object } = {
     calls: { call: callTxn },
     clock: systemClock,
     namespace: new TextEncoder().encode(namespace),
     closed: new AbortController().signal,
   };
-  return core as Core;
+  return clientContext as ClientContext;
 }
 
 async function callTxn(_name: 'txn', request: RequestOf<'txn'>, { kind, metadata }: CallPlan): Promise<object> {

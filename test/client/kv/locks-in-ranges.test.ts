@@ -16,7 +16,7 @@ describe.each([
 test('a deletion of more keys than fit in a request ends beside a stream of new locks', { tags: ['slow'] }, () =>
   simulated(async ({ client, other }) => {
     await Promise.all(Array.from({ length: 2_000 }, (_, index) => client.put(`a/${index}`.padEnd(1_000, 'x'), '')));
-    const { calls } = client.core;
+    const { calls } = client.clientContext;
     const call = calls.call.bind(calls);
     let locks = 0;
     calls.call = async (name, request, plan, settings) => {

@@ -20,7 +20,7 @@ const deletions = [
 ];
 
 /** Runs `action` between each search for locks and the write that relies on it. Returns a function that ends this. */
-function beforeEachWrite({ core: { calls } }: Client, action: () => Promise<unknown>): () => void {
+function beforeEachWrite({ clientContext: { calls } }: Client, action: () => Promise<unknown>): () => void {
   const { call } = calls;
   calls.call = async (name, request, plan, settings) => {
     if (plan.kind === 'once') await action();

@@ -5,7 +5,7 @@ import { isTxnPut, LateRequests } from '../late-requests.ts';
 import { simulated } from '../simulated.ts';
 
 function recordCalls(client: Client): () => string[] {
-  const call = vi.spyOn(client.core.calls, 'call');
+  const call = vi.spyOn(client.clientContext.calls, 'call');
   return () => call.mock.calls.map(([name]) => name);
 }
 

@@ -56,7 +56,7 @@ test.each([2, 3, 4, 5, 6, 7, 9, 11])('F8: slots, seed %i', { tags: ['slow'] }, (
 
 test('a claim that arrives late does not replace the slot that the holder was given', () =>
   simulated(async ({ cluster, client, other }) => {
-    const { calls } = client.core;
+    const { calls } = client.clientContext;
     const [call, claims] = [calls.call.bind(calls), []];
     const options = { limit: 2, slot: true };
     let first: Held;
@@ -134,7 +134,7 @@ test.each([1, 3, 40])('F8: %i claims without a note, as release 0.6.0 writes the
 test('a slot stays claimed if unlock fails to delete the key', () =>
   simulated(async ({ client, other }) => {
     const held = await client.semaphore('ids', { limit: 2, slot: true });
-    const { calls } = other.core;
+    const { calls } = other.clientContext;
     const call = calls.call.bind(calls);
     calls.call = (name, request, ...rest) =>
       request.success?.[0]?.requestDeleteRange ? Promise.reject(new Error('failed')) : call(name, request, ...rest);

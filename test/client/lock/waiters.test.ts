@@ -75,7 +75,7 @@ test('10,000 readers that are admitted together take few reads', () =>
     const writer = await other.lock('job');
     const readers = Promise.all(Array.from({ length: 10_000 }, () => client.readLock('job')));
     await cluster.advance('2s');
-    const call = vi.spyOn(client.core.calls, 'call');
+    const call = vi.spyOn(client.clientContext.calls, 'call');
     await writer.release();
     await readers;
     expect(call.mock.calls.length).toBeLessThan(10);

@@ -324,8 +324,8 @@ test('an instance whose calls time out because its event loop is blocked again a
     await owners.join(client, 'a', { count: 1, ttl: '60s', onError });
     await cluster.advance('1s');
     // Each pause begins while a request is in flight, and the timers run first after it.
-    const { call } = client.core.calls;
-    vi.spyOn(client.core.calls, 'call').mockImplementation(async function (name, ...rest) {
+    const { call } = client.clientContext.calls;
+    vi.spyOn(client.clientContext.calls, 'call').mockImplementation(async function (name, ...rest) {
       if (name !== 'range') return await call.call(this, name, ...rest);
       host.pause();
       cluster.clock.after(6_000, () => host.resume());

@@ -36,7 +36,7 @@ export const clientMutants: readonly Mutant[] = [
       edit(
         renewer,
         'this.#extend(lease, batch.sent, ttlMs);',
-        'this.#extend(lease, readClocks(this.#core.clock), ttlMs);',
+        'this.#extend(lease, readClocks(this.#context.clock), ttlMs);',
       ),
     ],
     caughtBy: staleHolderInvariants,
@@ -61,7 +61,7 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         renewer,
-        "if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');\n    return",
+        "if (!lease.removed && lease.remainingMs(this.#context.clock) <= 0) this.#markLost(lease, 'unreachable');\n    return",
         'return',
       ),
     ],
@@ -247,7 +247,7 @@ export const clientMutants: readonly Mutant[] = [
       edit(
         lease,
         'this.#track(this.lastConfirmation.sent)',
-        'this.#track({ monotonicMs: this.#context.core.clock.monotonicMs(), wallMs: this.#context.core.clock.wallMs() })',
+        'this.#track({ monotonicMs: this.#parts.context.clock.monotonicMs(), wallMs: this.#parts.context.clock.wallMs() })',
       ),
       edit(sessions, 'const freshTtlFraction = 0.01', 'const freshTtlFraction = 1'),
     ],

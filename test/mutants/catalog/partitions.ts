@@ -64,7 +64,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT9',
     'an instance that can only renew its lease keeps its share',
     ['V19'],
-    edit(membership, '(isAlarm(error) || core.clock.monotonicMs() < endMs)', 'true'),
+    edit(membership, '(isAlarm(error) || context.clock.monotonicMs() < endMs)', 'true'),
   ),
   mutant(
     'PT10',

@@ -136,7 +136,7 @@ class Operation {
   #connect(host: string, process: ClientProcess): Client {
     const options = { endpoints: this.#cluster.endpoints, clock: process.clock, connect: process.connect };
     const client = onHost(host, () => new Client(options));
-    const { calls } = (this.#isEtcd ? asOnEtcd(client) : client).core;
+    const { calls } = (this.#isEtcd ? asOnEtcd(client) : client).clientContext;
     const call = calls.call.bind(calls);
     calls.call = async (name, request, plan, settings) => {
       const response = await call(name, request, plan, settings);

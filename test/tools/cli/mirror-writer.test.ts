@@ -10,7 +10,7 @@ import { ScriptedServer } from './scripted-server.ts';
 
 const key = Buffer.from('a');
 const put = (value: string) => [{ requestPut: { key, value: Buffer.from(value) } }];
-const createWriter = ({ core }: Client) => new MirrorWriter(core, new AbortController().signal);
+const createWriter = ({ clientContext }: Client) => new MirrorWriter(clientContext, new AbortController().signal);
 
 test.each([
   ['delete', isTxnDelete, [{ requestDeleteRange: { key } }]],

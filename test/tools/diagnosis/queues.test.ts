@@ -137,7 +137,7 @@ test('lists the holder first and then the former ones, latest first, with their 
   for (const label of ['first', 'second', 'third']) {
     await cluster.advance('10s');
     const held = await cluster.until(client.lock('a', { label }));
-    timesMs.push(client.core.clock.wallMs());
+    timesMs.push(client.clientContext.clock.wallMs());
     await cluster.advance('10s');
     if (label !== 'third') await cluster.until(held.release());
   }

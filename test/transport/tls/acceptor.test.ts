@@ -84,7 +84,7 @@ test('a certificate from the CA is accepted for gRPC and HTTP', async () => {
     tls: { ca: ca.cert, ...client, serverName: 'n1' },
   });
   try {
-    expect((await grpcClient.core.calls.call('memberList', {}, { kind: 'read' })).header).toBeDefined();
+    expect((await grpcClient.clientContext.calls.call('memberList', {}, { kind: 'read' })).header).toBeDefined();
   } finally {
     grpcClient.close();
   }

@@ -10,7 +10,7 @@ import type { LeaseError } from '../../errors.ts';
 import { type HeldKey, watchForDeletion } from '../../watch/deletion.ts';
 import { WatchStreamPool } from '../../watch/stream-pool.ts';
 import type { Subscription } from '../../watch/subscription.ts';
-import type { LeaseContext } from '../lease.ts';
+import type { LeaseParts } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LeaseListener, TrackedLease } from '../tracked-lease.ts';
 import type { Confirmation, FromWorker, Port, ToWorker } from './messages.ts';
@@ -35,11 +35,11 @@ export class LeaseKeeper implements RenewalPartner {
   #untilMs = Number.NEGATIVE_INFINITY;
   #reportedError: LeaseError | undefined;
 
-  constructor({ core, renewer }: LeaseContext, port: Port<ToWorker, FromWorker>) {
-    this.#clock = core.clock;
+  constructor({ context, renewer }: LeaseParts, port: Port<ToWorker, FromWorker>) {
+    this.#clock = context.clock;
     this.#renewer = renewer;
     this.#port = port;
-    this.#watchPool = new WatchStreamPool(core);
+    this.#watchPool = new WatchStreamPool(context);
     renewer.partner = this;
     port.listen(() => this.receive());
   }

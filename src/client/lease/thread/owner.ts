@@ -15,7 +15,7 @@ import { formatSeconds } from '../../errors.ts';
 import { warn } from '../../warnings.ts';
 import type { DeletionCause } from '../../watch/causes.ts';
 import type { HeldKey } from '../../watch/deletion.ts';
-import type { LeaseContext } from '../lease.ts';
+import type { LeaseParts } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LostReason, TrackedLease } from '../tracked-lease.ts';
 import { WakeTimer } from '../wake-timer.ts';
@@ -58,16 +58,16 @@ export class LeaseOwner implements RenewalPartner {
   #lastWatchSerial = 0;
   #failure: Failure | undefined;
 
-  constructor({ core, renewer }: LeaseContext, port: Port<FromWorker, ToWorker>, maxBlockedMs: number) {
-    this.#clock = core.clock;
+  constructor({ context, renewer }: LeaseParts, port: Port<FromWorker, ToWorker>, maxBlockedMs: number) {
+    this.#clock = context.clock;
     this.#renewer = renewer;
     this.#port = port;
     this.#maxBlockedMs = maxBlockedMs;
     this.#heartbeatMs = Math.min(heartbeatMsMax, Math.max(heartbeatMsMin, maxBlockedMs / 10));
-    this.#timer = new WakeTimer(core.clock, () => this.#sendHeartbeat(), 'background');
+    this.#timer = new WakeTimer(context.clock, () => this.#sendHeartbeat(), 'background');
     renewer.partner = this;
     port.listen(() => this.receive());
-    onAbort(core.closed, () => this.#timer.cancel());
+    onAbort(context.closed, () => this.#timer.cancel());
   }
 
   receive(): void {

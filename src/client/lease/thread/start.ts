@@ -6,7 +6,7 @@ import { inBackground } from '../../background.ts';
 import type { Clock } from '../../clock.ts';
 import { LeaseError } from '../../errors.ts';
 import type { ThreadSettings } from '../../options.ts';
-import type { LeaseContext } from '../lease.ts';
+import type { LeaseParts } from '../lease.ts';
 import { wrapPort } from './messages.ts';
 import { LeaseOwner } from './owner.ts';
 import { threadProgram } from './program.ts';
@@ -21,12 +21,12 @@ export interface WorkerData extends ThreadSettings {
 const connectionFlags = /(?<!\S)--(use-system-ca|tls-m(in|ax)-v1\.\d)(?!\S)/g;
 
 /** Throws `invalid_argument` if this process may not start threads. */
-export function startThread(context: LeaseContext, settings: ThreadSettings): void {
+export function startThread(parts: LeaseParts, settings: ThreadSettings): void {
   inBackground(() => {
-    const { clock, closed } = context.core;
+    const { clock, closed } = parts.context;
     const { port1: port, port2: workerPort } = new MessageChannel();
     const worker = createWorker({ ...settings, port: workerPort, originMs: measureOriginMs(clock) });
-    const owner = new LeaseOwner(context, wrapPort(port), settings.maxBlockedMs);
+    const owner = new LeaseOwner(parts, wrapPort(port), settings.maxBlockedMs);
     let cause: unknown;
     worker.on('error', (error) => {
       cause = error;

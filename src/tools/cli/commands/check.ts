@@ -149,8 +149,8 @@ async function measurePuts(
 async function defragment(context: Context): Promise<void> {
   for (const endpoint of await context.endpoints()) {
     context.sink.out(`Defragmenting "${endpoint}"\n`);
-    const { core } = await context.clientFor([endpoint]);
-    await core.calls.call('defragment', {}, { kind: 'once', withoutLeader: true }, { timeout: '30s' });
+    const { clientContext } = await context.clientFor([endpoint]);
+    await clientContext.calls.call('defragment', {}, { kind: 'once', withoutLeader: true }, { timeout: '30s' });
     context.sink.out(`Defragmented "${endpoint}"\n`);
   }
 }

@@ -65,7 +65,7 @@ that user. See docs/operate/monitoring.md.`,
 async function requireCluster(context: Context, security: SecurityOptions, relay: Relay): Promise<void> {
   const signal = context.interrupted;
   const client = await context.clientFor(await context.endpoints(), security);
-  await client.core.calls.call('look', {}, localRead, { signal }).catch((error: unknown) => {
+  await client.clientContext.calls.call('look', {}, localRead, { signal }).catch((error: unknown) => {
     if (!(error instanceof LeaseError)) throw error;
     if (error.code === 'unimplemented') throw generalError('the console needs leasehold, and this server is another');
     if (!error.message.includes('user name is empty')) throw error;

@@ -173,7 +173,7 @@ const healthCheck: Command = {
  * of permission.
  */
 async function checkHealth(context: Context, endpoint: string): Promise<Health> {
-  const { core } = await context.clientFor([endpoint]);
+  const { clientContext } = await context.clientFor([endpoint]);
   let startMs = performance.now();
   // Restart the clock when the request is sent, so that `took` excludes connecting. An unreachable endpoint reports the
   // whole wait. `inDoubt` means that an earlier attempt may have reached the member, so that its time still counts.
@@ -182,14 +182,18 @@ async function checkHealth(context: Context, endpoint: string): Promise<Health> 
   };
   let error = '';
   try {
-    await core.calls.call('range', { key: wireKey('health', core.namespace) }, { kind: 'read', onAttempt });
+    await clientContext.calls.call(
+      'range',
+      { key: wireKey('health', clientContext.namespace) },
+      { kind: 'read', onAttempt },
+    );
   } catch (failure) {
     if (!(failure instanceof LeaseError)) throw failure;
     if (failure.code !== 'permission_denied') error = formatError(failure);
   }
   const took = formatDuration(performance.now() - startMs);
   if (error === '') {
-    const alarmList = await core.calls.call('alarm', {}, { kind: 'read' }).catch((failure: LeaseError) => {
+    const alarmList = await clientContext.calls.call('alarm', {}, { kind: 'read' }).catch((failure: LeaseError) => {
       if (failure.code === 'permission_denied') error = `unknown, because the user is refused: ${failure.message}`;
       return undefined;
     });

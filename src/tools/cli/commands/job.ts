@@ -166,8 +166,8 @@ async function findJob(context: Context, command: string, { withSchedule = false
     throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; ${hint}`);
   }
   if (other !== undefined) throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
-  const core = { ...(await context.client()).core, namespace: toBytes(job.namespace) };
-  const control = new JobControl(core, job.name, formatIdentity({ host: hostname(), pid: process.pid }));
+  const clientContext = { ...(await context.client()).clientContext, namespace: toBytes(job.namespace) };
+  const control = new JobControl(clientContext, job.name, formatIdentity({ host: hostname(), pid: process.pid }));
   return { control, quoted, hasInstances: job.schedule?.attempts !== undefined };
 }
 

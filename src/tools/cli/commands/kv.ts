@@ -41,13 +41,15 @@ const put: Command = {
         throw badArgs('--ttl creates a lease and cannot be combined with --lease or --ignore-lease');
       }
       // `leasedTxns` runs a transaction with a new lease of this TTL.
-      const { leasedTxns, core } = await context.client();
+      const { leasedTxns, clientContext } = await context.client();
       const txnWith = (lease: bigint) => ({
-        success: [{ requestPut: { ...addNamespace(request, core.namespace), lease } }],
+        success: [{ requestPut: { ...addNamespace(request, clientContext.namespace), lease } }],
       });
       const { response } = await leasedTxns.run(ttlMs, txnWith, { signal: context.interrupted });
       const prevKv = response.responses[0]?.responsePut?.prevKv ?? null;
-      context.output.show(putView({ header: response.header, prevKv: removeNamespace(prevKv, core.namespace) }));
+      context.output.show(
+        putView({ header: response.header, prevKv: removeNamespace(prevKv, clientContext.namespace) }),
+      );
       return;
     }
     context.output.show(putView(await callOnKeys(context, 'put', request, 'once')));
@@ -85,14 +87,14 @@ async function streamRange(
   request: RequestOf<'range'>,
   signal: AbortSignal,
 ): Promise<RangeResponse | undefined> {
-  const { core } = client;
+  const { clientContext } = client;
   const kvs: KeyValue[] = [];
   let last: RangeResponse | undefined;
   try {
     for await (const { rangeResponse } of streamResponses(
-      core,
+      clientContext,
       'rangeStream',
-      addNamespace(request, core.namespace),
+      addNamespace(request, clientContext.namespace),
       signal,
     )) {
       if (!rangeResponse) continue;
@@ -104,8 +106,11 @@ async function streamRange(
     throw error;
   }
   if (last === undefined) return undefined;
-  const call = new DataCall(core, { kind: 'read' }, { signal });
-  return removeNamespace(await call.correct(addNamespace(request, core.namespace), { ...last, kvs }), core.namespace);
+  const call = new DataCall(clientContext, { kind: 'read' }, { signal });
+  return removeNamespace(
+    await call.correct(addNamespace(request, clientContext.namespace), { ...last, kvs }),
+    clientContext.namespace,
+  );
 }
 
 const del: Command = {
@@ -125,10 +130,10 @@ const del: Command = {
 
 /** The read is cheap even on etcd, because the deletion at `revision` has left little else in the range. */
 async function reportKeptKeys(context: Context, range: WireRange, revision: bigint): Promise<void> {
-  const { core } = await context.client();
-  const request = addNamespace({ ...range, revision }, core.namespace);
+  const { clientContext } = await context.client();
+  const request = addNamespace({ ...range, revision }, clientContext.namespace);
   try {
-    const { keys } = await findLockKeys(readerOf(core, { signal: context.interrupted }), request, 'possible');
+    const { keys } = await findLockKeys(readerOf(clientContext, { signal: context.interrupted }), request, 'possible');
     if (keys.length === 0) return;
     const kept = keys.length === 1 ? '1 key' : `${keys.length} keys`;
     context.sink.err(`Kept ${kept} that may belong to a lock or an election; --with-locks deletes such keys.\n`);

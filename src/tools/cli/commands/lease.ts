@@ -97,7 +97,7 @@ const keepAlive: Command = {
         await printRenewal(context, renewal).catch((error: unknown) => {
           if (!isTransient(error)) throw error;
           // The lease was renewed. Only the header is missing, so the next renewal is printed instead.
-          recordRetry(client.core, 'the output of renewals', error);
+          recordRetry(client.clientContext, 'the output of renewals', error);
         });
       }
     } catch (error) {

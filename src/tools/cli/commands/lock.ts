@@ -208,9 +208,9 @@ async function readLeaderKey(
   key: Uint8Array,
   signal: AbortSignal,
 ): Promise<RangeResponse | undefined> {
-  const { core } = await context.client();
+  const { clientContext } = await context.client();
   try {
-    return await retryOutages(core, { subject: 'the election', signal }, () =>
+    return await retryOutages(clientContext, { subject: 'the election', signal }, () =>
       callOnKeys(context, 'range', { key }, 'read', { signal }),
     );
   } catch (error) {
@@ -236,7 +236,7 @@ async function withSession(
   const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
   const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout });
   const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
-  const session = await (isCampaign ? retryOutages(client.core, retrying, open) : open());
+  const session = await (isCampaign ? retryOutages(client.clientContext, retrying, open) : open());
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   let acquired: Held | undefined;

@@ -69,11 +69,11 @@ const defrag: Command = {
     }
     let failed = false;
     for (const endpoint of await context.endpoints()) {
-      const { core } = await context.clientFor([endpoint]);
+      const { clientContext } = await context.clientFor([endpoint]);
       const startMs = performance.now();
       const took = (): string => formatDuration(performance.now() - startMs);
       try {
-        await core.calls.call('defragment', {}, { kind: 'once', withoutLeader: true });
+        await clientContext.calls.call('defragment', {}, { kind: 'once', withoutLeader: true });
         context.sink.out(`Finished defragmenting etcd member[${endpoint}]. took ${took()}\n`);
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
@@ -96,7 +96,7 @@ const moveLeader: Command = {
     const target = await resolveMemberId(context, text, (reason) => reason);
     const endpoints = await context.endpoints();
     for (const endpoint of endpoints) {
-      const { calls } = (await context.clientFor([endpoint])).core;
+      const { calls } = (await context.clientFor([endpoint])).clientContext;
       const status = await calls.call('status', {}, localRead);
       if (getHeader(status).memberId !== status.leader) continue;
       const message = await calls.call('moveLeader', { targetID: target }, { kind: 'once' });

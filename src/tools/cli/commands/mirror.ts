@@ -66,7 +66,7 @@ class Mirror {
   writtenCount = 0;
 
   constructor({ values, interrupted }: Context, destination: Client) {
-    this.#writer = new MirrorWriter(destination.core, interrupted);
+    this.#writer = new MirrorWriter(destination.clientContext, interrupted);
     this.#prefix = Buffer.from(values.text('prefix'));
     const destinationPrefix = values.text('dest-prefix') || values.text('prefix');
     this.#destinationPrefix = Buffer.from(values.isOn('no-dest-prefix') ? '' : destinationPrefix);
@@ -75,12 +75,12 @@ class Mirror {
     this.#signal = interrupted;
   }
 
-  async run({ core }: Client): Promise<never> {
+  async run({ clientContext }: Client): Promise<never> {
     const range = { prefix: this.#prefix };
     let from = this.#startRevision;
     // As in etcdctl, revision 1 also copies everything.
     if (from <= 1n) {
-      for await (const { items, revision } of listPages(core, range, { signal: this.#signal })) {
+      for await (const { items, revision } of listPages(clientContext, range, { signal: this.#signal })) {
         from = revision + 1n;
         const puts = items.map(({ key, bytes }) => ({ requestPut: { key: this.#mapKey(key), value: bytes } }));
         for (let at = 0; at < puts.length; at += this.#operationsMax) {
@@ -88,7 +88,7 @@ class Mirror {
         }
       }
     }
-    await using watch = new Watch(new WatchStreamPool(core), range, { from, signal: this.#signal });
+    await using watch = new Watch(new WatchStreamPool(clientContext), range, { from, signal: this.#signal });
     for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
       await this.#apply(events);
     }

@@ -85,14 +85,14 @@ async function saveTo(context: Context, file: string): Promise<void> {
 
 /** Resolves to the server's version, or to an empty string if it sends none. */
 async function download(context: Context, partialPath: string): Promise<string> {
-  const { core } = await context.client();
+  const { clientContext } = await context.client();
   const { values, interrupted } = context;
   const timeout = values.isGiven('command-timeout') ? AbortSignal.timeout(values.ms('command-timeout')) : undefined;
   const signal = timeout === undefined ? interrupted : AbortSignal.any([interrupted, timeout]);
   const handle = await open(partialPath, 'w', 0o600);
   let serverVersion = '';
   try {
-    for await (const { blob, version } of streamResponses(core, 'snapshot', {}, signal)) {
+    for await (const { blob, version } of streamResponses(clientContext, 'snapshot', {}, signal)) {
       await handle.writeFile(blob);
       serverVersion = version;
     }

@@ -42,13 +42,13 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
     const keys = args.slice(0, args.length - childArgv.length);
     if (values.isOn('interactive')) return await runInteractive(context);
     const request = buildWatchRequest(context, keys, values);
-    const streams = new WatchStreamPool((await context.client()).core);
+    const streams = new WatchStreamPool((await context.client()).clientContext);
     await follow(context, openWatcher(streams, request), childArgv, values.isOn('cause'));
   },
 };
 
 function openWatcher(streams: WatchStreamPool, request: CreateRequest): RawWatcher {
-  return new RawWatcher(streams, addNamespace(request, streams.core.namespace));
+  return new RawWatcher(streams, addNamespace(request, streams.context.namespace));
 }
 
 function buildWatchRequest({ env }: Context, args: readonly string[], values: FlagValues): CreateRequest {
@@ -81,7 +81,7 @@ async function follow(
   withCause: boolean,
 ): Promise<void> {
   const { output, sink } = context;
-  const { namespace } = (await context.client()).core;
+  const { namespace } = (await context.client()).clientContext;
   for await (const received of watcher.responses()) {
     const response = removeNamespace(received, namespace);
     if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
@@ -123,7 +123,7 @@ async function runForEvent(
 /** Runs one watch per `watch …` line, in parallel, until the input ends or a watch fails. */
 async function runInteractive(context: Context): Promise<void> {
   const { sink } = context;
-  const streams = new WatchStreamPool((await context.client()).core);
+  const streams = new WatchStreamPool((await context.client()).clientContext);
   let fail = (_error: unknown): void => {};
   const failed = new Promise<never>((_, reject) => {
     fail = reject;

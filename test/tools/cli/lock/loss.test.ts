@@ -52,7 +52,7 @@ test('a lease that may not be renewed names the refusal', async () => {
   await cluster.until(async () => {
     const session = await client.session({ ttl: '5s' });
     const held = await client.lock('job', { session });
-    const call = (name, request) => operator.core.calls.call(name, request, { kind: 'once' });
+    const call = (name, request) => operator.clientContext.calls.call(name, request, { kind: 'once' });
     await call('userAdd', { name: 'root', options: { noPassword: true } });
     await call('userGrantRole', { user: 'root', role: 'root' });
     await call('authEnable', {});

@@ -23,9 +23,9 @@ export async function why(cluster: TestCluster, name: string, namespace = ''): P
     client: async () => client,
     endpoints: async () => cluster.endpoints,
     call: (method, request, plan) =>
-      client.core.calls.call(method, request, typeof plan === 'string' ? { kind: plan } : plan),
+      client.clientContext.calls.call(method, request, typeof plan === 'string' ? { kind: plan } : plan),
     readFrom: (endpoint, method, request) =>
-      process.client({ endpoints: [endpoint], timeout: '4s' }).core.calls.call(method, request, localRead),
+      process.client({ endpoints: [endpoint], timeout: '4s' }).clientContext.calls.call(method, request, localRead),
   };
   return await cluster.until(
     async () => (await explain(name, await openWhySources(context as Context, namespace))).rows,

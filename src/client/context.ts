@@ -1,9 +1,12 @@
-/** Connections, clock and key namespace, shared by all parts of a client. */
+/**
+ * The connections, clock and key namespace that all of a client shares. A feature that needs more gets the context in a
+ * bundle, such as `LeaseParts`.
+ */
 import type { Clock } from './clock.ts';
 import type { Calls } from './transport/calls.ts';
 import type { Streams } from './transport/streams.ts';
 
-export interface Core {
+export interface ClientContext {
   readonly calls: Calls;
   readonly streams: Streams;
   readonly clock: Clock;
