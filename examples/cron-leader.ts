@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client, LeaseError, type Term } from 'leasehold/client';
 
-const help = `node --import tsx examples/cron-leader.ts [flags]
+const help = `node examples/cron-leader.ts [flags]
   Start several instances and kill the leader: another one takes over.
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
   --name NAME               name of this instance (its process id)

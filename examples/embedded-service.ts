@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { type Client, type Held, LeaseError } from 'leasehold/client';
 import { startMember } from 'leasehold/server';
 
-const help = `node --import tsx examples/embedded-service.ts --name a|b|c [flags]
+const help = `node examples/embedded-service.ts --name a|b|c [flags]
   Start all three and kill the one that works: another takes over. Start it again, and it rejoins.
   --peers NAME=HOST:PORT,…  all instances (a, b and c on 127.0.0.1:2381 to 2383); beyond loopback, http://HOST:PORT
   --data DIRECTORY          holds a directory for each instance (data/embedded-service)

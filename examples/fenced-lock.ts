@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { parseArgs } from 'node:util';
 import { Client } from 'leasehold/client';
 
-const help = `node --import tsx examples/fenced-lock.ts database|write [flags]
+const help = `node examples/fenced-lock.ts database|write [flags]
   database   keeps one value in memory; rejects writes with a token older than one it has seen
   write      acquires the lock, optionally pauses, and writes
   --database URL            write: URL of the database

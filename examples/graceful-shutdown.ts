@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client, LeaseError } from 'leasehold/client';
 
-const help = `node --import tsx examples/graceful-shutdown.ts [flags]
+const help = `node examples/graceful-shutdown.ts [flags]
   Runs jobs under a lock shared by all workers. Stop it with SIGTERM or Ctrl-C.
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
   --name NAME               name of this worker (its process id)

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import * as grpc from '@grpc/grpc-js';
 import { Client, registerGrpcResolver } from 'leasehold/client';
 
-const help = `node --import tsx examples/service-discovery.ts serve|call [flags]
+const help = `node examples/service-discovery.ts serve|call [flags]
   serve   a server on a free port, registered until SIGTERM
   call    calls the registered servers repeatedly, until SIGTERM
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)

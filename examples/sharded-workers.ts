@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client } from 'leasehold/client';
 
-const help = `node --import tsx examples/sharded-workers.ts [flags]
+const help = `node examples/sharded-workers.ts [flags]
   Start and stop several instances, and see the result with: leasectl locks partitions:shards/
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
   --name NAME               label of this instance (its process id)

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Client } from 'leasehold/client';
 
-const help = `node --import tsx examples/three-workers.ts [flags]
+const help = `node examples/three-workers.ts [flags]
   --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
   --workers N               workers in this process (8)
   --work MS                 how long each one works (1000)`;

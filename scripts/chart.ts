@@ -1,6 +1,6 @@
 /**
- * `npm run chart`: renders the Helm chart to `cluster/kubernetes/manifest.yaml`, so that both deploy the same. Takes
- * helm from the PATH, or builds one from the Go module proxy.
+ * `node scripts/chart.ts`: renders the Helm chart to `cluster/kubernetes/manifest.yaml`, so that both deploy the same.
+ * Takes helm from the PATH, or builds one from the Go module proxy.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ export function findHelm(): string | undefined {
 export function renderChart(helm: string, ...values: readonly string[]): string {
   const set = values.flatMap((value) => ['--set', value]);
   const text = run(helm, ['template', 'leasehold', join(root, 'cluster/helm/leasehold'), ...set]);
-  const header = '# biome-ignore-all format: made from cluster/helm/leasehold by `npm run chart`.\n';
+  const header = '# biome-ignore-all format: made from cluster/helm/leasehold by `npm run fix`.\n';
   return header + text.replace(/^# Source: .*\n| +$/gm, '');
 }
 
@@ -31,7 +31,7 @@ function run(command: string, args: readonly string[], env = process.env): strin
   return stdout;
 }
 
-const help = `Usage: npm run chart
+const help = `Usage: node scripts/chart.ts
 
 Renders cluster/helm/leasehold to cluster/kubernetes/manifest.yaml. Takes helm from the PATH, or builds one with Go.
 `;

@@ -1,4 +1,4 @@
-/** `npm run docs`: regenerates docs/reference from the code. Text outside the generated sections is kept. */
+/** `node scripts/docs.ts`: after a build, regenerates docs/reference from the code. Handwritten sections are kept. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientPages } from './docs/client.ts';

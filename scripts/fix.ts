@@ -2,7 +2,7 @@
 import { findHelm } from './chart.ts';
 import { biome, runStep, type Step, stepLine } from './steps.ts';
 
-const script = (name: string): Step => ({ name, args: ['--import', 'tsx', `scripts/${name}.ts`] });
+const script = (name: string): Step => ({ name, args: [`scripts/${name}.ts`] });
 
 const steps: Step[] = [
   script('schema'),
@@ -12,7 +12,7 @@ const steps: Step[] = [
   script('docs'),
 ];
 if (findHelm() !== undefined) steps.push(script('chart'));
-else process.stdout.write('skip chart: there is no helm; after changing the chart, `npm run chart` builds one\n');
+else process.stdout.write('skip chart: there is no helm; `node scripts/chart.ts` builds one and renders the chart\n');
 
 for (const step of steps) {
   const { ok, output, seconds } = await runStep(step);

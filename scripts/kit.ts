@@ -35,7 +35,7 @@ function succeeds(...args: readonly string[]): boolean {
 // Only the preparation has a network.
 if (
   succeeds('bash', `${tests}/prepare.sh`, name) &&
-  succeeds('--net', process.execPath, '--import=tsx', `${tests}/${name}-process.ts`)
+  succeeds('--net', process.execPath, `${tests}/${name}-process.ts`)
 ) {
   rmSync(folder, { recursive: true });
   process.stdout.write(`kit: ${name} passed\n`);

@@ -1,11 +1,11 @@
-/** `npm run record-data`: records the stored data of a commit, for the tests of `test/cluster/upgrade`. */
+/** `node scripts/record-data.ts`: records the stored data of a commit, for the tests of `test/cluster/upgrade`. */
 
 import { CommandLine } from '../cluster/command-line.ts';
 import { recordings } from '../test/cluster/upgrade/recordings.ts';
 import { record } from './record-data/record.ts';
 
 const list = 'test/cluster/upgrade/recordings.ts';
-const help = `npm run record-data -- NAME...
+const help = `node scripts/record-data.ts NAME...
   builds the commit of each named row in ${list}, and records its data
   For a new data format, first add the row, and a use of the format's feature in scripts/record-data.
 `;

@@ -1,6 +1,6 @@
 /**
- * `node --import tsx scripts/record-release.mjs [CHECKOUT]` replaces the records in `test/released` with the documented
- * interface of a built release. Empty the lists of removals in `released.test.ts` afterwards.
+ * `node scripts/record-release.mjs [CHECKOUT]` replaces the records in `test/released` with the documented interface of
+ * a built release. Empty the lists of removals in `released.test.ts` afterwards.
  */
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';

@@ -1,4 +1,4 @@
-/** `npm run schema`: regenerates src/proto/generated and proto/openapi.yaml from proto/. */
+/** `node scripts/schema.ts`: regenerates src/proto/generated and proto/openapi.yaml from proto/. */
 import { writeFileSync } from 'node:fs';
 import { generateSchema } from './schema/generate.ts';
 

@@ -1,4 +1,4 @@
-/** `npm run screenshot`: takes the manual's picture of the console, with a few applications and two problems. */
+/** `node scripts/screenshot.ts`: takes the manual's picture of the console, with applications and two problems. */
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { join } from 'node:path';
@@ -10,9 +10,10 @@ import { Client } from '../src/client/client.ts';
 import { findChromium } from '../test/tools/console/browser.ts';
 import { root } from './steps.ts';
 
-const help = `usage: npm run screenshot
+const help = `usage: node scripts/screenshot.ts
 
-Writes docs/console-light.png and docs/console-dark.png, in about 90 s. Takes Chromium from the PATH, or from CHROMIUM.
+Writes docs/console-light.png and docs/console-dark.png from the last \`npm run build\`, in about 90 s.
+Takes Chromium from the PATH, or from CHROMIUM.
 `;
 
 const ignore = (): void => {};

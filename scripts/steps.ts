@@ -18,7 +18,7 @@ export const biome: string = bin('@biomejs/biome/bin/biome');
 /** All static steps, cheapest first. Each runs as `node <args>` in the root. */
 export const staticSteps: readonly Step[] = [
   { name: 'format and lint', args: [biome, 'check', '--error-on-warnings', '.'] },
-  { name: 'tidy', args: ['--import', 'tsx', join(root, 'scripts/tidy.ts')] },
+  { name: 'tidy', args: [join(root, 'scripts/tidy.ts')] },
   { name: 'types', args: [bin('@typescript/native/bin/tsc'), '-p', join(root, 'tsconfig.json')] },
   // The console uses DOM types instead of Node's.
   {

@@ -31,7 +31,7 @@ export function tidy(root: string): readonly Problem[] {
 
 const self = fileURLToPath(import.meta.url);
 if (process.argv[1] === self) {
-  const help = 'node --import tsx scripts/tidy.ts [root]\n  checks the project conventions; prints file:line reason\n';
+  const help = 'node scripts/tidy.ts [root]\n  checks the project conventions; prints file:line reason\n';
   const { args } = new CommandLine({ name: 'tidy', help, takesArguments: true });
   const problems = tidy(args[0] ?? join(self, '../..'));
   for (const problem of problems) process.stdout.write(`${problem.file}:${problem.line} ${problem.reason}\n`);

@@ -27,18 +27,11 @@ export const suiteVariable = 'VITEST_SUITE';
 /** A CPU-bound test may be starved for minutes on a busy machine. */
 const longTimeouts = ['test', 'hook'].map((what) => `--${what}Timeout=${60 * 60_000}`);
 
-const noRunner = '--experimental.viteModuleRunner=false';
 /**
  * Reuses processes and their compiled code. Node imports the files itself, because vitest's runner makes each use of an
  * import a call.
  */
-const sharedProcessFlags = ['--no-isolate', noRunner, '--experimental.nodeLoader=false', '--execArgv=--import=tsx'];
-
-const laneFlags: Readonly<Record<Lane, readonly string[]>> = {
-  isolated: [],
-  shared: sharedProcessFlags,
-  deterministic: sharedProcessFlags,
-};
+const sharedProcessFlags = ['--no-isolate', '--experimental.viteModuleRunner=false', '--experimental.nodeLoader=false'];
 
 /** Runs all tests in the files whose path contains one of `filters`. */
 export function runFiles(filters: readonly string[]): Promise<Counts> {
@@ -48,19 +41,19 @@ export function runFiles(filters: readonly string[]): Promise<Counts> {
 
 /** Runs a suite's tests, in one area or in all. The quick suite includes the static checks. */
 export async function runSuite(suite: Suite, area?: string): Promise<Counts> {
-  const run = (lane: Lane, workers: number): Promise<Counts> => runLane(suite, lane, workers, area);
-  const otherLanes = async (): Promise<Counts> => sum([await run('isolated', 2), await run('shared', 2)]);
+  const run = (lane: Lane): Promise<Counts> => runLane(suite, lane, area);
+  const otherLanes = async (): Promise<Counts> => sum([await run('isolated'), await run('shared')]);
   switch (suite) {
     case 'quick': {
       // Tests with real clocks mostly wait, so the static checks and the deterministic tests run beside them.
-      const cpuBound = async (): Promise<Counts> => sum([await runStaticChecks(), await run('deterministic', 2)]);
+      const cpuBound = async (): Promise<Counts> => sum([await runStaticChecks(), await run('deterministic')]);
       return sum(await Promise.all([otherLanes(), cpuBound()]));
     }
     case 'replayable':
-      return finalCounts(sum(await Promise.all([otherLanes(), run('deterministic', 2)])), true);
+      return finalCounts(sum(await Promise.all([otherLanes(), run('deterministic')])), true);
     case 'real-time': {
       const hasEtcd = await buildEtcd();
-      return finalCounts(sum([await otherLanes(), await run('deterministic', 2)]), hasEtcd);
+      return finalCounts(sum([await otherLanes(), await run('deterministic')]), hasEtcd);
     }
     case 'extended': {
       const hasEtcd = await buildEtcd();
@@ -80,15 +73,19 @@ export async function runStaticChecks(): Promise<Counts> {
 }
 
 async function buildEtcd(): Promise<boolean> {
-  return (await runStep({ name: 'etcd', args: ['--import=tsx', join(root, 'scripts/etcd/build.ts')] }, true)).ok;
+  return (await runStep({ name: 'etcd', args: [join(root, 'scripts/etcd/build.ts')] }, true)).ok;
 }
 
-async function runLane(suite: Suite, lane: Lane, workers: number, area: string | undefined): Promise<Counts> {
+async function runLane(suite: Suite, lane: Lane, area: string | undefined): Promise<Counts> {
   const files = filesInLane(suite, lane, area);
   // Without a filter, vitest would load every file.
   if (files.length === 0) return sum([]);
   const timeouts = suite === 'replayable' || lane === 'deterministic' ? longTimeouts : [];
-  const flags = [...laneFlags[lane], ...timeouts, `--maxWorkers=${workers}`, `--tagsFilter=${tagsFilterOf(suite)}`];
+  const flags = [
+    ...(lane === 'isolated' ? [] : sharedProcessFlags),
+    ...timeouts,
+    `--tagsFilter=${tagsFilterOf(suite)}`,
+  ];
   return runVitest([...flags, ...files], { [suiteVariable]: suite });
 }
 
@@ -103,8 +100,6 @@ async function runVitest(selection: readonly string[], env?: NodeJS.ProcessEnv):
   const countsPath = join(dir, 'counts.json');
   try {
     const args = [
-      // Without its own runner, vitest cannot load the reporter.
-      ...(selection.includes(noRunner) ? ['--import=tsx'] : []),
       join(root, 'node_modules/vitest/vitest.mjs'),
       'run',
       `--reporter=${new URL('reporter.ts', import.meta.url).href}`,

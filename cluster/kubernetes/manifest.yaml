@@ -1,4 +1,4 @@
-# biome-ignore-all format: made from cluster/helm/leasehold by `npm run chart`.
+# biome-ignore-all format: made from cluster/helm/leasehold by `npm run fix`.
 ---
 # Node drains evict one member at a time. Members that still await an upgrade count as unavailable.
 apiVersion: policy/v1

@@ -1,6 +1,6 @@
 /**
- * Compiles a fuzz target and its imports to one JavaScript module for each file: Jazzer.js cannot instrument what tsx
- * loads on Node 26.
+ * Compiles a fuzz target and its imports to one JavaScript module for each file, because Jazzer.js instruments only
+ * JavaScript.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

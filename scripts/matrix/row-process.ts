@@ -36,8 +36,6 @@ interface LoadReport {
 const afterLoadMs = 3_000;
 
 const { rowName, server, seconds, requireLeader, route, goProgram } = JSON.parse(process.argv[2] ?? '') as Job;
-// Set only now, so that tsx uses its shared cache.
-process.env['TMPDIR'] = process.argv[3];
 const row = rows.find(({ name }) => name === rowName) as Row;
 const outcome: Outcome = await measure().catch((error: Error) => ({ error: error.message }));
 process.stdout.write(JSON.stringify(outcome), () => process.exit());

@@ -31,16 +31,12 @@ export async function runRow(job: Job, logFolder: string): Promise<Outcome> {
   const folder = mkdtempSync(join(tmpdir(), 'matrix-'));
   const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   process.once('exit', remove);
-  const child = spawn(
-    'unshare',
-    [...unshare, process.execPath, '--import', 'tsx', rowProcess, JSON.stringify(job), folder],
-    {
-      env: namespaceEnvironment(),
-      stdio: ['ignore', 'pipe', 'inherit'],
-      timeout: (job.seconds + setupSecondsMax) * 1_000,
-      killSignal: 'SIGKILL',
-    },
-  );
+  const child = spawn('unshare', [...unshare, process.execPath, rowProcess, JSON.stringify(job)], {
+    env: { ...namespaceEnvironment(), TMPDIR: folder },
+    stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: (job.seconds + setupSecondsMax) * 1_000,
+    killSignal: 'SIGKILL',
+  });
   const output = await text(killOnExit(child).stdout);
   copyLogs(folder, logFolder);
   process.off('exit', remove);

@@ -23,7 +23,7 @@ export async function runWorkers<Passed extends { type: 'passed' }, Failed exten
   const jobs = Math.min(range.jobs, count);
   const children = Array.from({ length: jobs }, (_, job) => {
     const share = Math.floor(count / jobs) + (job < count % jobs ? 1 : 0);
-    const argv = ['--import', 'tsx', join(root, script), `${first + BigInt(job)}`, `${share}`, `${jobs}`, ...args];
+    const argv = [join(root, script), `${first + BigInt(job)}`, `${share}`, `${jobs}`, ...args];
     return spawn(process.execPath, argv, { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] });
   });
   let failed: Failed | undefined;

@@ -43,11 +43,7 @@ let measured = {};
 beforeAll(async () => {
   const program = fileURLToPath(new URL('memory-process.ts', import.meta.url));
   const flags = ['--no-opt', '--no-maglev', '--expose-gc', '--min-semi-space-size=128', '--max-semi-space-size=128'];
-  // tsx would clean up its cache in the background, and allocate during the first measurements.
-  const env = { ...process.env, TSX_DISABLE_CACHE: '1' };
-  measured = JSON.parse(
-    (await promisify(execFile)(process.execPath, [...flags, '--import=tsx', program], { env })).stdout,
-  );
+  measured = JSON.parse((await promisify(execFile)(process.execPath, [...flags, program])).stdout);
 }, 600_000);
 
 test.each(budgets)(

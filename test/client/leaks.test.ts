@@ -27,8 +27,6 @@ async function run(endpoints: readonly string[], cycleCount: number, ...extraArg
     '--no-opt',
     '--no-maglev',
     '--no-sparkplug',
-    '--import',
-    'tsx',
     script,
     JSON.stringify({ endpoints, cycles: cycleCount }),
     ...extraArgs,

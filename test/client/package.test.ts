@@ -2,12 +2,13 @@
  * The packed library in an application outside the checkout: Node, default Jest, TypeScript, and esbuild bundles.
  * @module-tag slow
  */
-import { execSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, parse, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { installTool } from '../support/install-tool.ts';
 import { installPacked } from '../support/packed.ts';
 import { tempDir } from '../support/temp.ts';
 import { type ClientTarget, startTarget } from './target.ts';
@@ -25,20 +26,8 @@ afterAll(async () => {
   await target?.stop();
 });
 
-/** Installs a tool beside the application, where the application cannot resolve its packages. */
-function installTool(name, version, file) {
-  const cwd = join(home, 'tools', name);
-  const program = join(cwd, 'node_modules', name, file);
-  if (existsSync(program)) return program;
-  mkdirSync(cwd, { recursive: true });
-  execSync(`npm install ${name}@${version} --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund`, {
-    cwd,
-    stdio: 'pipe',
-  });
-  return program;
-}
-
-const installJest = () => installTool('jest', '30.5.2', 'bin/jest.js');
+/** Beside the application, which therefore cannot resolve Jest's packages. */
+const installJest = () => installTool(home, 'jest', '30.5.2', 'bin/jest.js');
 
 function write(name, text) {
   writeFileSync(join(app, name), text);
@@ -99,6 +88,18 @@ test("the manual's embedded member exits by itself, and finds its data in the ne
   const page = readFileSync(join(root, 'docs/develop/embedding.md'), 'utf8');
   write('embedded.mjs', /```js\n(import \{ startMember.*?)```/s.exec(page)[1]);
   expect([node('embedded.mjs'), node('embedded.mjs')]).toEqual(['run 1\n', 'run 2\n']);
+});
+
+test('Node runs a copy of an example, as their page describes', () => {
+  const examples = join(app, 'node_modules/leasehold/examples');
+  const page = readFileSync(join(examples, 'README.md'), 'utf8');
+  const [, from, to] = /cp (\S+) (\S+)\n +node \2\n/.exec(page);
+  cpSync(join(app, from), join(app, to));
+  expect(node(to, '--work=1', `--endpoints=${target.endpoints[0]}`)).toContain('finished');
+  for (const name of readdirSync(examples).filter((file) => file.endsWith('.ts'))) {
+    cpSync(join(examples, name), join(app, 'example.mts'));
+    expect(node('example.mts', '--help')).toContain(name);
+  }
 });
 
 test('Vitest starts a member without configuration', () => {
@@ -310,7 +311,9 @@ const memberProgram = `import { startMember } from 'leasehold/server';
   console.log('started');`;
 
 async function trace(files, options) {
-  const { nodeFileTrace } = await import(pathToFileURL(installTool('@vercel/nft', '1.11.36', 'out/index.js')).href);
+  const { nodeFileTrace } = await import(
+    pathToFileURL(installTool(home, '@vercel/nft', '1.11.36', 'out/index.js')).href
+  );
   return (await nodeFileTrace(files, options)).fileList;
 }
 

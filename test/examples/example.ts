@@ -1,15 +1,10 @@
-/** Runs an example as a process, and captures its output and exit status. */
+/** Runs an example as a process, with the built library, and captures its output and exit status. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { tmpdir } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
-const tsx = import.meta.resolve('tsx');
 const waitMsMax = 30_000;
-
-/** `sources`: the library as it is in `src/`; `built`: as it is imported from the package, which is `dist/`. */
-export type Library = 'sources' | 'built';
 
 export class Example {
   /** The lines of both stdout and stderr. */
@@ -19,12 +14,9 @@ export class Example {
   readonly #waiting = new Set<() => void>();
   #partialLine = '';
 
-  constructor(name: string, args: readonly string[], library: Library = 'sources') {
+  constructor(name: string, args: readonly string[]) {
     this.#name = name;
-    // `leasehold/client` resolves to the sources through tsconfig.json, which tsx finds only when run from the root.
-    const cwd = library === 'sources' ? root : tmpdir();
-    this.#process = spawn(process.execPath, ['--import', tsx, `${root}examples/${name}.ts`, ...args], {
-      cwd,
+    this.#process = spawn(process.execPath, [`${root}examples/${name}.ts`, ...args], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     this.#process.stdout?.on('data', (chunk) => this.#onOutput(String(chunk)));

@@ -13,7 +13,7 @@ import { Client } from '../../src/client/client.ts';
 import { freePorts } from '../../src/platform/free-ports.ts';
 import { type ClientTarget, startTarget } from '../client/target.ts';
 import { tempDir } from '../support/temp.ts';
-import { Example, type Library } from './example.ts';
+import { Example } from './example.ts';
 
 let target: ClientTarget;
 let client: Client;
@@ -34,8 +34,8 @@ afterEach(async () => {
   await client.close();
 });
 
-function run(name: string, args: readonly string[], library?: Library): Example {
-  const example = new Example(name, args, library);
+function run(name: string, args: readonly string[]): Example {
+  const example = new Example(name, args);
   running.push(example);
   return example;
 }
@@ -44,7 +44,7 @@ const names = readdirSync(fileURLToPath(new URL('../../examples', import.meta.ur
   .filter((file) => file.endsWith('.ts'))
   .map((file) => file.slice(0, -3));
 
-test('each example prints its usage, from the sources and from the built package', { timeout: 300_000 }, async () => {
+test('each example prints its usage', async () => {
   expect(names).toEqual([
     'cron-leader',
     'embedded-service',
@@ -54,13 +54,11 @@ test('each example prints its usage, from the sources and from the built package
     'sharded-workers',
     'three-workers',
   ]);
-  const expectUsage = async (name: string, library: Library): Promise<void> => {
-    const example = run(name, ['--help'], library);
+  for (const name of names) {
+    const example = run(name, ['--help']);
     expect(await example.waitForExit(), example.lines.join('\n')).toBe(0);
-    expect(example.lines[0]).toMatch(`node --import tsx examples/${name}.ts`);
-  };
-  // One at a time: simultaneous compilations starve each other, and the tests that run beside this one.
-  for (const name of names) for (const library of ['sources', 'built'] as const) await expectUsage(name, library);
+    expect(example.lines[0]).toMatch(`node examples/${name}.ts`);
+  }
 });
 
 test('service-discovery: the client finds servers as they come, and loses them as they go or die', async () => {
@@ -69,7 +67,7 @@ test('service-discovery: the client finds servers as they come, and loses them a
   await caller.line(/^UNAVAILABLE: no instances of greeter/);
   const servers = [
     run('service-discovery', ['serve', ...ttl, ...endpoints]),
-    run('service-discovery', ['serve', ...ttl, ...endpoints], 'built'),
+    run('service-discovery', ['serve', ...ttl, ...endpoints]),
   ];
   const addrs = await Promise.all(
     servers.map(async (server) => (await server.line(/^\S+ is registered$/)).split(' ')[0] as string),
@@ -95,7 +93,7 @@ test('cron-leader: another instance takes over when the leader is killed', async
   const flags = ['--every', '100', '--ttl', '2s', ...endpoints];
   const first = run('cron-leader', ['--name', 'first', ...flags]);
   await first.line(/^first leads, term \d+$/);
-  const second = run('cron-leader', ['--name', 'second', ...flags], 'built');
+  const second = run('cron-leader', ['--name', 'second', ...flags]);
   await second.line(/^second is a candidate$/);
   await first.line(/^first starts run 3$/);
   expect(second.lines).toEqual(['second is a candidate']);
@@ -122,7 +120,7 @@ test('fenced-lock: a paused holder detects the loss, or its token is rejected', 
   ] as const) {
     const paused = run('fenced-lock', ['write', '--name', 'paused', '--pause', '6000', ...careless, ...flags]);
     await paused.line(/^paused holds the lock/);
-    const next = run('fenced-lock', ['write', '--name', 'next', ...flags], 'built');
+    const next = run('fenced-lock', ['write', '--name', 'next', ...flags]);
     await next.line(/^next wrote$/);
     expect(paused.lines).toHaveLength(1);
     await paused.line(end);
@@ -138,7 +136,7 @@ test('graceful-shutdown: finishes the job and cleans up long before the TTL', as
   const flags = ['--job', '500', '--ttl', '60s', ...endpoints];
   const leaving = run('graceful-shutdown', ['--name', 'leaving', ...flags]);
   await leaving.line(/^leaving begins job/);
-  const staying = run('graceful-shutdown', ['--name', 'staying', ...flags], 'built');
+  const staying = run('graceful-shutdown', ['--name', 'staying', ...flags]);
   await staying.line(/^staying begins job/);
   // Stop the worker at the start of a job, while the other waits for the lock.
   const begun = await leaving.line(/^leaving begins job/, leaving.lines.length);
@@ -163,7 +161,7 @@ test('graceful-shutdown: finishes the job and cleans up long before the TTL', as
 });
 
 test('three-workers: three workers run and the others wait', async () => {
-  const example = run('three-workers', ['--workers', '5', '--work', '600000', ...endpoints], 'built');
+  const example = run('three-workers', ['--workers', '5', '--work', '600000', ...endpoints]);
   await example.line(/started/, 2);
   await expect.poll(() => client.count({ prefix: 'encoders/' }, { withLocks: true }), { timeout: 30_000 }).toBe(5);
   expect(example.lines.filter((line) => /started/.test(line))).toHaveLength(3);
@@ -171,7 +169,7 @@ test('three-workers: three workers run and the others wait', async () => {
 
 test('three-workers: permits held by another process count toward the limit', async () => {
   for (let i = 0; i < 2; i++) await client.semaphore('encoders', { limit: 3 });
-  const example = run('three-workers', ['--workers', '3', '--work', '50', ...endpoints], 'built');
+  const example = run('three-workers', ['--workers', '3', '--work', '50', ...endpoints]);
   expect(await example.waitForExit()).toBe(0);
   expect(
     example.lines
@@ -189,7 +187,7 @@ test('embedded-service: another instance takes over from a killed one, which rej
     `--peers=a=127.0.0.1:${a},b=localhost:${b},c=127.0.0.1:${c}`,
     `--data=${tempDir('leasehold-service-')}`,
   ];
-  const start = (name) => Object.assign(run('embedded-service', [`--name=${name}`, ...args], 'built'), { name });
+  const start = (name) => Object.assign(run('embedded-service', [`--name=${name}`, ...args]), { name });
   const findWorker = (all) => Promise.any(all.map((each) => each.line(/^step /).then(() => each)));
   const instances = ['a', 'b', 'c'].map(start);
   await Promise.all(instances.map((each) => each.line(/has joined/)));
@@ -209,7 +207,7 @@ test('embedded-service: another instance takes over from a killed one, which rej
 });
 
 test('sharded-workers: shards are rebalanced as workers join, leave and die, and never have two owners', async () => {
-  const start = (name) => run('sharded-workers', [`--name=${name}`, '--ttl=4s', ...endpoints], 'built');
+  const start = (name) => run('sharded-workers', [`--name=${name}`, '--ttl=4s', ...endpoints]);
   const expectShares = (expected) =>
     expect
       .poll(async () => {

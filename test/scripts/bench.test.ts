@@ -23,7 +23,7 @@ test.each([
   ['capacity --only=watchers --watchers=20 --millis=50', 3],
   ['stock --target=leasehold --only=footprint --rounds=1', 3],
 ])('%s prints its table', { timeout: 300_000 }, async (line, rows) => {
-  const args = ['--import=tsx', 'scripts/bench.ts', ...line.split(' ')];
+  const args = ['scripts/bench.ts', ...line.split(' ')];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root });
   expect(stdout.match(/^\| [^|]+ \| \d/gm)).toHaveLength(rows);
 });

@@ -22,7 +22,7 @@ test.each([
   { timeout: 180_000 },
   (value, code, lastLine) => {
     const env = { PATH: tempDir(), FAIL_ON_SKIP: value };
-    const args = ['--import=tsx', 'scripts/test.ts', 'test/server/api/reflection.test.ts'];
+    const args = ['scripts/test.ts', 'test/server/api/reflection.test.ts'];
     const { status, stdout } = spawnSync(process.execPath, args, { cwd: root, env, encoding: 'utf8' });
     expect(stdout).toContain('protoc is not installed');
     expect(stdout.trimEnd().split('\n').at(-1)).toMatch(lastLine);

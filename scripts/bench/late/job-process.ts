@@ -13,7 +13,7 @@ export class JobProcess<Job extends object, Result> {
 
   constructor(program: URL) {
     const stdio = ['ignore', 'inherit', 'inherit', 'ipc'] as const;
-    this.#process = fork(fileURLToPath(program), { execArgv: ['--import', 'tsx'], stdio: [...stdio] });
+    this.#process = fork(fileURLToPath(program), { stdio: [...stdio] });
   }
 
   /** One job at a time. Rejects if it fails or the process ends. */

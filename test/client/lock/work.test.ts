@@ -12,7 +12,7 @@ const callsPerLockMax = 13_650;
 
 test('a free lock takes a bounded number of function calls', async () => {
   const script = join(import.meta.dirname, 'work-process.ts');
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', script]);
+  const { stdout } = await promisify(execFile)(process.execPath, [script]);
   expect(Number(stdout)).toBeGreaterThan(1_000);
   expect(Number(stdout)).toBeLessThanOrEqual(callsPerLockMax);
 });

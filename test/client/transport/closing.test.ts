@@ -29,7 +29,7 @@ async function runScript(endpoints: readonly string[], options: string, steps: s
     const turn = () => new Promise((resolve) => setImmediate(resolve));
     ${steps}
   `;
-  const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', source], {
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', source], {
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: 30_000,
   });

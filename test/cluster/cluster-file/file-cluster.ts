@@ -9,6 +9,8 @@ import { Client } from '../../../src/client/client.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 
 export class FileCluster {
+  readonly folder: string;
+  readonly addresses: Record<string, string>;
   readonly members = new Map<string, MemberProcess>();
   /** The `leasehold.js` of members that start from now on. */
   program = defaultProgram;
@@ -16,11 +18,9 @@ export class FileCluster {
   readonly #clients: Client[] = [];
 
   /** `addresses` are by name. */
-  constructor(
-    readonly folder: string,
-    readonly addresses: Record<string, string>,
-    ...initFlags: string[]
-  ) {
+  constructor(folder: string, addresses: Record<string, string>, ...initFlags: string[]) {
+    this.folder = folder;
+    this.addresses = addresses;
     this.init(this.#peersFlag(), ...initFlags);
   }
 

@@ -16,7 +16,7 @@ test('V15, S13: ten rounds of wiped members lose no lock and no write, and two w
   timeout: 900_000,
 }, async ({ skip, annotate }) => {
   if (missing !== undefined) skip(`needs network namespaces: ${missing}`);
-  const program = [process.execPath, '--import=tsx', fileURLToPath(new URL('namespaces-process.ts', import.meta.url))];
+  const program = [process.execPath, fileURLToPath(new URL('namespaces-process.ts', import.meta.url))];
   const args = ['--pid', '--fork', '--kill-child', ...unshareArguments, ...program, tempDir(), '10'];
   const { stdout } = await promisify(execFile)('unshare', args, { env: namespaceEnvironment(), timeout: 880_000 });
   await annotate(stdout);

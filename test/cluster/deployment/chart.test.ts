@@ -15,7 +15,7 @@ const program = findHelm();
 const defaults = parse(readFileSync(join(chart, 'values.yaml'), 'utf8'));
 
 beforeEach(({ skip }) => {
-  if (program === undefined) skip('there is no helm; `npm run chart` builds one');
+  if (program === undefined) skip('there is no helm; `node scripts/chart.ts` builds one');
 });
 
 function helm(command, values) {

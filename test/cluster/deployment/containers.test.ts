@@ -192,7 +192,7 @@ test('the pods of manifest.yaml continue from a survivor, stay ready during an a
 
 test('manifest.yaml matches the rendered chart', ({ skip }) => {
   const helm = findHelm();
-  if (helm === undefined) return skip('there is no helm; `npm run chart` builds one');
+  if (helm === undefined) return skip('there is no helm; `node scripts/chart.ts` builds one');
   expect(readFileSync(manifests, 'utf8')).toBe(renderChart(helm));
   const other = renderChart(helm, 'members=5', 'existing=true');
   expect(other).toContain(',leasehold-4=https://leasehold-4.$(DOMAIN):2380\n');

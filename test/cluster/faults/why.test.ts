@@ -13,7 +13,7 @@ const missing = checkNamespaceSupport();
 test.skipIf(missing !== undefined)(
   `clients that lose their lock in four ways${missing ?? ''}`,
   () => {
-    const program = [process.execPath, '--import', 'tsx', file('lost-clients-process.ts')];
+    const program = [process.execPath, file('lost-clients-process.ts')];
     const { stdout, stderr } = spawnSync(
       'unshare',
       [

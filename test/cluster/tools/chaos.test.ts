@@ -35,7 +35,7 @@ test('killing and partitioning the leader loses no acknowledged write, and no le
 test('a six-second run with mixed faults produces a report', async () => {
   const program = fileURLToPath(new URL('../../../cluster/chaos/program.ts', import.meta.url));
   const flags = ['--minutes=0.1', '--fault=replace,slow-disk,machine', '--leases=50', `--seed=${seed}`, '-w', 'json'];
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', program, ...flags]);
+  const { stdout } = await promisify(execFile)(process.execPath, [program, ...flags]);
   const report = JSON.parse(stdout) as ChaosReport & { readonly repeat: string; readonly page: string };
   expect(report.violations).toEqual([]);
   expect(report.rounds).toBeGreaterThanOrEqual(1);

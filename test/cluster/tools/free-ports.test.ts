@@ -20,7 +20,7 @@ const program = `
 `;
 
 test('a port that one process has allocated is not given to another, even before it is bound', async () => {
-  const flags = ['--import', 'tsx', '--input-type=module', '--eval', program];
+  const flags = ['--input-type=module', '--eval', program];
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '1']);
   const [first, second] = stdout.split('\n').map(Number);
   expect(first).toBeGreaterThan(0);

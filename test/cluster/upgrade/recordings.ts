@@ -1,6 +1,6 @@
 /**
  * The stored data in `recorded/`, which earlier commits wrote. For a new data format, append a row and run
- * `npm run record-data -- NAME`. A recording is never replaced, because it stands for data that users have.
+ * `node scripts/record-data.ts NAME`. A recording is never replaced, because it stands for data that users have.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

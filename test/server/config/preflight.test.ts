@@ -46,7 +46,7 @@ function checkAsNobody(path: string): string {
     process.setgid(65_534);
     process.setuid(65_534);
     console.log(checkDataDir(${JSON.stringify(path)}));`;
-  const run = spawnSync(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', script], {
+  const run = spawnSync(process.execPath, ['--input-type=module', '-e', script], {
     encoding: 'utf8',
   });
   return run.stdout.trim() || run.stderr;

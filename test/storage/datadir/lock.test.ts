@@ -12,7 +12,7 @@ import { scratchDirectory } from '../scratch.ts';
 /** Starts another process that takes the lock; resolves with its first line. */
 async function lockInChild(paths: DataPaths): Promise<{ child: ChildProcess; line: string }> {
   const script = join(import.meta.dirname, 'lock-process.ts');
-  const child = spawn(process.execPath, ['--import', 'tsx', script, paths.root], {
+  const child = spawn(process.execPath, [script, paths.root], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   onTestFinished(() => void child.kill('SIGKILL'));

@@ -15,7 +15,7 @@ export class Child {
   constructor(script: string, args: readonly string[], onLine: (line: string) => void) {
     const path = fileURLToPath(new URL(script, import.meta.url));
     const stdio = ['pipe', 'pipe', 'inherit'] as const;
-    this.#child = spawn(process.execPath, ['--import', 'tsx', path, ...args], { cwd: root, stdio: [...stdio] });
+    this.#child = spawn(process.execPath, [path, ...args], { cwd: root, stdio: [...stdio] });
     if (this.#child.stdout !== null) createInterface({ input: this.#child.stdout }).on('line', onLine);
     this.#exited = new Promise((resolve) => this.#child.on('close', resolve));
   }

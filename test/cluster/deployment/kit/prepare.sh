@@ -40,7 +40,7 @@ first_stage() {
     $(sed -n 's/^RUN //p' $dockerfile | head -1)" >/dev/null)
 }
 
-node --import=tsx -e 'import("./test/support/clone.ts").then(({ cloneTo }) => cloneTo(`${process.env.KIT}/clone`))'
+node -e 'import("./test/support/clone.ts").then(({ cloneTo }) => cloneTo(`${process.env.KIT}/clone`))'
 first_stage "$KIT/clone" "$version"
 
 if [ "$1" != systemd ]; then

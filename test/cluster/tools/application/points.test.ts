@@ -11,6 +11,7 @@ import { afterAll, expect, test } from 'vitest';
 import { ProbeFiles } from '../../../../cluster/chaos/application/probe-files.ts';
 import { root } from '../../../../scripts/steps.ts';
 import { startCluster } from '../../../../src/embed/embed.ts';
+import { installTool } from '../../../support/install-tool.ts';
 import { tempDir } from '../../../support/temp.ts';
 import { createApp } from './chaos-run.ts';
 
@@ -123,9 +124,10 @@ test.each([
   expect(await findPoints(createApp({ 'app.mjs': program(body) }), 'app.mjs')).toEqual(expected);
 });
 
-test('the probe names the lines of TypeScript that tsx runs', { timeout: 60_000 }, async () => {
+test('the probe names the lines of TypeScript that tsx runs', { timeout: 300_000 }, async () => {
   const cwd = createApp({ 'app.mts': program(transaction) });
-  expect(await findPoints(cwd, join(root, 'node_modules/.bin/tsx'), 'app.mts')).toEqual(transactionPoints);
+  const tsx = installTool(tempDir(), 'tsx', '4.23.18', 'dist/cli.mjs');
+  expect(await findPoints(cwd, tsx, 'app.mts')).toEqual(transactionPoints);
 });
 
 test('the probe finds the same points in a bundle with the client', { timeout: 60_000 }, async () => {
