@@ -82,11 +82,12 @@ export class StateMachine {
   readonly #queues: readonly WriteQueue[];
   readonly #sums: readonly RecordSum[];
   readonly #parts: StateParts;
+  /** The commands of the entry that is being applied in steps, or undefined between entries. */
   #inProgress: readonly OriginatedCommand[] | undefined;
   #appliedIndex: Index = 0;
   #appliedTerm: Term = 0;
   #configuration: Uint8Array = emptyBytes;
-  /** The index and revision at the end of the last backend batch. */
+  /** The applied index at the end of the last backend batch. */
   #lastBatchIndex = 0;
 
   /** Creates an empty state. `seed` is a secret uint32 for the hash tables, and is not replicated. */
@@ -155,7 +156,9 @@ export class StateMachine {
     return this.#kv.liveBytes + this.lessor.sizeBytes + this.users.sizeBytes;
   }
 
-  /** Returns the `stateDigest`. */
+  /**
+   * A hash of the whole state, which members compare to detect corruption. It is cheap: the parts keep running sums.
+   */
   digest(): string {
     return stateDigest(this.#sums, this.#counters());
   }
@@ -179,7 +182,9 @@ export class StateMachine {
   // ── reads ──
 
   hasLockKeys(range: RequestRange): boolean {
-    return this.#kv.index.lockSlots(requestInterval(range), 0) === undefined;
+    const { from, to } = requestInterval(range);
+    // `slots` returns undefined if it finds more keys than the given maximum.
+    return this.#kv.index.locks.slots(from, to, 0) === undefined;
   }
 
   /** Events by revision, for watchers. */
@@ -236,8 +241,8 @@ export class StateMachine {
   readonly hashKv = (revision: number): Steps<KvHash | Rejection> => hashKv(this.#kv, revision);
 
   /**
-   * Starts a new check of the keys in memory, replacing any previous one. Returns undefined if another part of the
-   * state is corrupt.
+   * Starts a scan that compares the keys in memory with their sum of hashes, replacing any previous scan. The small
+   * parts of the state are compared at once, and the result is undefined if one of them is corrupt.
    */
   startMemoryCheck(): MemoryCheck | undefined {
     if (!this.#smallStores.every(({ matchesDigest }) => matchesDigest)) return undefined;
@@ -277,6 +282,7 @@ export class StateMachine {
     return new StateSnapshot(this.#metaRecord(), this.lessor.snapshot(), this.keyTable.blocks, others);
   }
 
+  /** The record that ends every batch and describes the state as a whole: its position in the log, and its digest. */
   #metaRecord(): BackendRecord {
     const { appliedIndex, appliedTerm } = this;
     return sealRecord(metaRecord({ appliedIndex, appliedTerm, digest: this.digest(), ...this.#counters() }));

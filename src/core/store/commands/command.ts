@@ -54,7 +54,7 @@ export interface Put {
   readonly ignoreValue: boolean;
   readonly ignoreLease: boolean;
 }
-/** `key` and `rangeEnd` are as for `toInterval`. */
+/** As in etcd, the range is [key, rangeEnd). An empty `rangeEnd` means only `key`, and one zero byte no end. */
 export interface DeleteRange {
   readonly type: 'deleteRange';
   readonly key: Uint8Array;
@@ -213,7 +213,7 @@ export interface FreezeCheckpoint {
   readonly leftMs: number;
 }
 
-/** Like `Skip`, but compacts all history. It occurs only in stored logs of data formats 6 and 7. */
+/** Like `Skip`, but compacts all history. Nothing proposes it; it occurs in stored logs of data formats 6 and 7. */
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;

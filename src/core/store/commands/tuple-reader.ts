@@ -15,6 +15,27 @@ export class MalformedCommand extends Error {
 
 const noBytes = Buffer.alloc(0);
 
+/** The first byte of a msgpack value gives its type. The number in a name is the bits of the value or of its length. */
+const TYPE = {
+  bin8: 0xc4,
+  bin16: 0xc5,
+  bin32: 0xc6,
+  float64: 0xcb,
+  uint8: 0xcc,
+  uint16: 0xcd,
+  uint32: 0xce,
+  uint64: 0xcf,
+  int8: 0xd0,
+  int16: 0xd1,
+  int32: 0xd2,
+  int64: 0xd3,
+  str8: 0xd9,
+  str16: 0xda,
+  str32: 0xdb,
+  array16: 0xdc,
+  array32: 0xdd,
+} as const;
+
 /** A read position in untrusted bytes. */
 export class Cursor extends BufferView {
   at = 0;
@@ -38,7 +59,10 @@ export class Cursor extends BufferView {
     return at;
   }
 
-  /** Returns a view of [start, at). It reuses the last key's view if equal, because txns often repeat a key. */
+  /**
+   * Returns a view of the key in [start, at). A txn often names a key twice, in a compare and in a put. If the bytes
+   * equal those of the last key, that view is returned again.
+   */
   keyFrom(start: number): Uint8Array {
     const { view, at } = this;
     const shift = this.#keyStart - start;
@@ -83,6 +107,7 @@ export class TupleReader {
     return this.#remaining === 0;
   }
 
+  /** Calls `read` until this tuple has no values left. */
   rest<T>(read: (fields: TupleReader) => T): T[] {
     const items: T[] = [];
     while (this.#remaining > 0) items.push(read(this));
@@ -94,9 +119,11 @@ export class TupleReader {
     this.#consumeField();
     const cursor = this.#cursor;
     const first = cursor.bytes[cursor.take(1)] as number;
+    // A number up to 127 is its own first byte.
     return first < 0x80 ? first : readLongNumber(cursor, first);
   }
 
+  /** Reads a safe integer that is not negative. */
   count(): number {
     const value = this.int();
     if (value < 0) throw new MalformedCommand('a count is expected');
@@ -141,9 +168,9 @@ export class TupleReader {
     const first = cursor.bytes[cursor.take(1)] as number;
     const { view } = cursor;
     let length: number;
-    if (first === 0xc4) length = view.getUint8(cursor.take(1));
-    else if (first === 0xc5) length = view.getUint16(cursor.take(2));
-    else if (first === 0xc6) length = view.getUint32(cursor.take(4));
+    if (first === TYPE.bin8) length = view.getUint8(cursor.take(1));
+    else if (first === TYPE.bin16) length = view.getUint16(cursor.take(2));
+    else if (first === TYPE.bin32) length = view.getUint32(cursor.take(4));
     else throw new MalformedCommand('bytes are expected');
     return cursor.take(length);
   }
@@ -154,20 +181,22 @@ export class TupleReader {
     const first = cursor.bytes[cursor.take(1)] as number;
     const { view } = cursor;
     let length: number;
+    // The first byte of a short string contains its length.
     if (first >= 0xa0 && first <= 0xbf) length = first & 0x1f;
-    else if (first === 0xd9) length = view.getUint8(cursor.take(1));
-    else if (first === 0xda) length = view.getUint16(cursor.take(2));
-    else if (first === 0xdb) length = view.getUint32(cursor.take(4));
+    else if (first === TYPE.str8) length = view.getUint8(cursor.take(1));
+    else if (first === TYPE.str16) length = view.getUint16(cursor.take(2));
+    else if (first === TYPE.str32) length = view.getUint32(cursor.take(4));
     else throw new MalformedCommand('a string is expected');
     const start = cursor.take(length);
     return cursor.bytes.toString('utf8', start, start + length);
   }
 
+  /** Reads a compare's operand, whose type only its first byte tells. */
   scalar(): number | bigint | Uint8Array {
     const { bytes, at, end } = this.#cursor;
     const first = at < end ? (bytes[at] as number) : 0;
-    if (first === 0xcf || first === 0xd3) return this.#bigint();
-    return first >= 0xc4 && first <= 0xc6 ? this.bytes() : this.int();
+    if (first === TYPE.uint64 || first === TYPE.int64) return this.#bigint();
+    return first >= TYPE.bin8 && first <= TYPE.bin32 ? this.bytes() : this.int();
   }
 
   /** Reads an index into `choices`. */
@@ -198,11 +227,11 @@ export class TupleReader {
     this.#consumeField();
     const cursor = this.#cursor;
     const first = cursor.bytes[cursor.take(1)] as number;
-    if (first !== 0xd3 && first !== 0xcf) throw new MalformedCommand('an id is expected');
+    if (first !== TYPE.int64 && first !== TYPE.uint64) throw new MalformedCommand('an id is expected');
     const at = cursor.take(8);
     const hi = cursor.view.getInt32(at);
     const lo = cursor.view.getInt32(at + 4);
-    return first === 0xd3 ? int64From(hi, lo) : uint64From(hi, lo);
+    return first === TYPE.int64 ? int64From(hi, lo) : uint64From(hi, lo);
   }
 
   #consumeField(): void {
@@ -227,30 +256,32 @@ const INT64_MAX = 2n ** 63n - 1n;
 
 function readTupleLength(cursor: Cursor): number {
   const first = cursor.bytes[cursor.take(1)] as number;
+  // The first byte of a short array contains its length.
   if (first >= 0x90 && first <= 0x9f) return first & 0x0f;
-  if (first === 0xdc) return cursor.view.getUint16(cursor.take(2));
-  if (first === 0xdd) return cursor.view.getUint32(cursor.take(4));
+  if (first === TYPE.array16) return cursor.view.getUint16(cursor.take(2));
+  if (first === TYPE.array32) return cursor.view.getUint32(cursor.take(4));
   throw new MalformedCommand('a tuple is expected');
 }
 
 /** Reads a negative or multi-byte number. Large numbers are encoded as doubles. */
 function readLongNumber(cursor: Cursor, first: number): number {
   const { view } = cursor;
+  // A number from -32 to -1 is a single signed byte.
   if (first >= 0xe0) return first - 0x100;
   switch (first) {
-    case 0xcc:
+    case TYPE.uint8:
       return view.getUint8(cursor.take(1));
-    case 0xcd:
+    case TYPE.uint16:
       return view.getUint16(cursor.take(2));
-    case 0xce:
+    case TYPE.uint32:
       return view.getUint32(cursor.take(4));
-    case 0xd0:
+    case TYPE.int8:
       return view.getInt8(cursor.take(1));
-    case 0xd1:
+    case TYPE.int16:
       return view.getInt16(cursor.take(2));
-    case 0xd2:
+    case TYPE.int32:
       return view.getInt32(cursor.take(4));
-    case 0xcb: {
+    case TYPE.float64: {
       const value = view.getFloat64(cursor.take(8));
       if (Number.isSafeInteger(value)) return value;
       throw new MalformedCommand('a number is expected');

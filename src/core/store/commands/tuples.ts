@@ -1,8 +1,14 @@
 /**
- * Converts commands to and from msgpack tuples, which defines the order of their fields in the log. Decoders treat
- * their input as untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
+ * Converts commands to and from msgpack tuples (arrays), which defines the order of their fields in the log.
+ * `command.ts` explains the commands, and `kinds.ts` numbers them. The part in parentheses is present only for an
+ * authenticated caller:
  *
- * `command.ts` explains the commands and their fields.
+ *     [member, boot, seq, (caller tag, user, since), kind, …the command's fields]
+ *
+ * Decoders treat their input as untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
+ *
+ * A txn can be so large that converting it at once would delay heartbeats. It therefore has a second encoder and
+ * decoder for the same bytes, which can pause: `encodeTxnInSteps` and `readTxnInSteps`.
  */
 import { unreachable } from '../../../base/assert.ts';
 import { txnDepthMax } from '../../../base/limits.ts';
@@ -45,15 +51,17 @@ const txnFieldCount = 3;
 /** A txn of at most this size is decoded in one step. */
 const shortTxnBytes = 2_048;
 
-/** The returned bytes are never overwritten. */
+/** Encodes a command. The result may be a view of a shared buffer, but is never overwritten. */
 export function encodeCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
   const kind = KIND[commandKind(command)];
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
   if (caller !== undefined) {
+    // The first tag must tell which entry format the command needs, so the newer kinds have a caller tag of their own.
     tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
   }
   tuple.push(kind);
   if (command.type === 'txn' && command.encoded !== undefined) {
+    // `encodeTxnInSteps` has encoded the compares and branches already. They go between the head and the leases.
     const leases = newLeaseFields(command).map(pack);
     return Buffer.concat([packPrefix(tuple, txnFieldCount + leases.length), command.encoded, ...leases]);
   }
@@ -111,6 +119,7 @@ function commandFields(command: Command): Tuple {
       return [int64(command.id)];
     case 'put':
     case 'deleteRange':
+      // The caller has written the kind already.
       return opTuple(command).slice(1);
     case 'txn':
       return [...opTuple(command).slice(1), ...newLeaseFields(command)];
@@ -303,7 +312,10 @@ function readRange(fields: TupleReader): Range {
   };
 }
 
-/** `depth` is 1 for the outermost txn. It never yields, but counts operations in the caller's `pauses`. */
+/**
+ * Decodes a short txn without pausing. `depth` is 1 for the outermost. Its operations still count in `pauses`, so that
+ * the caller pauses sooner afterwards.
+ */
 function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
   const compares = readCompares(fields, depth);
   const read = (op: TupleReader): TxnOp => {

@@ -1,9 +1,14 @@
 /**
- * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It
- * processes versions in key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost
- * in work units (see `base/load-steps.ts`).
+ * Builds the history, the key index and the lease attachments when a state is loaded, and checks that the versions are
+ * consistent. `LoadedVersions` has already copied them into blocks, in revision order, and divided them into *runs* of
+ * consecutive versions. `load` then works in three phases:
  *
- * The versions are already in blocks. Merging their runs gives the key order, and each new key gets the next slot.
+ * 1. It sorts each run by key, and appends the run to the history in its original order.
+ * 2. It merges the sorted runs. That gives the keys in ascending order, each with its versions from the oldest on. Each
+ *    new key gets the next slot, so no key is ever looked up, and the index is built from left to right.
+ * 3. It fills the index's hash table.
+ *
+ * The work is done in steps, each of which yields its cost in work units (see `base/load-steps.ts`).
  * Invariants: K2 (one revision per modifying command), L9 (the last put determines the lease), S2 (corrupt data is
  * never used).
  */
@@ -36,8 +41,9 @@ const stepBytes = workPerStep * keyBytesPerWorkUnit;
 const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
 
 export class KeyLoader {
-  /** Quota bytes of each key's newest version so far, unless it is a tombstone, and the last key's share of them. */
+  /** What the newest version so far of each key counts against the quota. A tombstone counts nothing. */
   liveBytes = 0;
+  /** The last key's part of `liveBytes`, which that key's next version replaces. */
   #lastLiveBytes = 0;
   readonly #loaded: LoadedVersions;
   readonly #history: History;
@@ -82,13 +88,17 @@ export class KeyLoader {
     return true;
   }
 
-  /** Adds a run to the history. Versions before `start` are skipped, because compaction has left gaps among them. */
+  /**
+   * Adds a run to the history, and returns false if a change is missing. Versions before `start` are only the values
+   * that compaction has kept, and are not part of the history.
+   */
   *#addToHistory(run: VersionRun, start: Position): Generator<number, boolean> {
     const { addresses } = run;
     const first = this.#firstFrom(run, start);
     if (first === addresses.length) return true;
     const address = addresses[first] as VersionAddress;
     const change = this.#loaded.blocks.at(address);
+    // The run has no hole from its first change on, and that change continues the previous run.
     if (run.contiguousFrom > first || !this.#history.isNext(change, change.keyLength)) return false;
     this.#history.append(change, change.keyLength, address);
     yield* visitInSteps(
@@ -120,13 +130,18 @@ export class KeyLoader {
     const batch = this.#batch;
     assert(batch.count <= keysPerStepMax, 'K2: the keys of a step must fit in one batch');
     if (this.#remaining === 0) batch.endKey();
+    // The next step may find more versions of the batch's last key, so that key stays behind, except at the end.
     this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
     if (!this.#attach(batch.leased)) return undefined;
     batch.keepLast();
     return bytes / keyBytesPerWorkUnit;
   }
 
-  /** Assigns the next merged versions to their keys. Returns the cost in key bytes, or undefined if inconsistent. */
+  /**
+   * Takes one step's versions from the merge. Each either continues the batch's last key, or begins a new key. Returns
+   * the cost in key bytes, or undefined if a version is inconsistent. It reads the blocks directly, so that the usual
+   * version needs no object.
+   */
   #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
     const { keys } = this.#index;
     const { blocks } = keys;
@@ -142,7 +157,7 @@ export class KeyLoader {
       const flags = flagsAt(words, word);
       const keyLength = keyLengthAt(words, word);
       const previous = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
-      // A key's first put is always valid.
+      // A version without these flags is the put that created its key, which needs no check if nothing precedes it.
       const isFirstPut = previous === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
       if (!isFirstPut && !this.#isConsistent(address, previous, firstRevision)) return undefined;
       if (previous === 0) {
@@ -153,6 +168,7 @@ export class KeyLoader {
       const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
       this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
       this.#lastLiveBytes = liveBytes;
+      // The version was copied into its block before its slot was known.
       words[word + headerWords.slot] = first + last;
       newest[last] = address;
       batch.lastFlags = flags;

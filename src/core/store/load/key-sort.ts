@@ -1,7 +1,14 @@
 /**
- * A stable sort of key versions, given as addresses in `Blocks`, by key. Each pass extracts a three-byte digit from
- * every key and radix-sorts the addresses by it. Compared with a comparison sort, this reads keys less often and lets
- * cache misses overlap.
+ * A stable sort of key versions, given as addresses in `Blocks`, by key. It is a radix sort from the first byte on.
+ * Compared with a comparison sort, it reads keys less often and lets cache misses overlap.
+ *
+ * A *group* is a range of addresses whose keys are known to begin alike. The whole list is the first group. For each:
+ *
+ * 1. Skip the bytes that all its keys share, such as `jobs/` in `jobs/mail/1`, `jobs/db` and `jobs/mail/2`.
+ * 2. Take the next three bytes of each key as a number, its *digit*, and sort by that: `db`, `mai`, `mai`.
+ * 3. Keys with equal digits form a new group. A small one is finished at once by insertion sort.
+ *
+ * The sort can pause. It counts its work in items, and yields it in work units (see `base/load-steps.ts`).
  */
 import { commonPrefixLength } from '../../../base/binary/key-order.ts';
 import { PairSort } from '../../../base/collections/pair-sort.ts';
@@ -21,7 +28,10 @@ const insertionSortMax = 16;
 /** The initial and maximum number of bytes per key that one pass compares. */
 const keyBytesMin = 32;
 const keyBytesMax = 256;
-/** A digit is three key bytes, zero-padded, followed by the count of bytes present. Digits sort like their keys. */
+/**
+ * A digit has three key bytes, padded with zeros if the key ends, and then a byte that counts those present. The count
+ * sorts `a` before `a\0`.
+ */
 const DIGIT_BYTES = 3;
 
 /**
@@ -37,9 +47,10 @@ export class KeySort {
   readonly #addresses: Uint32Array;
   /** Parallel to `#addresses`. */
   readonly #digits: Int32Array;
+  /** Sorts a range of `#digits`, and moves `#addresses` along with it. */
   readonly #pairs: PairSort;
   readonly #groups: Group[] = [];
-  /** While scanning a sorted group: the next index, and the start of the current run of equal digits. */
+  /** Where `#splitEqualRuns` continues: the next index, and the start of the current sequence of equal digits. */
   #at = 0;
   #equalFrom = 0;
 
@@ -73,14 +84,14 @@ export class KeySort {
     }
   }
 
-  /** Processes the next runs of equal digits. Returns the work done. */
+  /** Makes a group of each sequence of equal digits, for as long as one step allows. Returns the work done. */
   #splitEqualRuns(to: number, depth: number): number {
     const digits = this.#digits;
     let [from, at, work] = [this.#equalFrom, this.#at, 0];
     for (; work < itemsPerStep && from < to; at++, work++) {
       const digit = digits[from] as number;
       if (at < to && digits[at] === digit) continue;
-      // Keys that end within this digit are equal.
+      // If the digit has fewer than three bytes, its keys end there. They are equal then, and need no more sorting.
       if (at - from > 1 && (digit & 0xff) === DIGIT_BYTES) work += this.#sortOrQueue(from, at, depth);
       from = at;
     }
@@ -125,6 +136,7 @@ export class KeySort {
     for (let i = from; i < to; i++) this.#digits[i] = this.#digitAt(this.#addresses[i] as VersionAddress, depth);
   }
 
+  /** Whether insertion sort can finish the group. It compares at most `keyBytesMax` bytes of each key. */
   #isSmall(from: number, to: number, depth: number): boolean {
     if (to - from > insertionSortMax) return false;
     for (let i = from; i < to; i++) {
@@ -170,7 +182,8 @@ export class KeySort {
     const { view } = block;
     const start = keyStartAt(block, wordOffset(address)) + depth;
     const count = keyLengthAt(block.words, wordOffset(address)) - depth;
-    // The byte before a key is part of the version's header, so it is safe to read.
+    // One read of four bytes is fastest. It begins one byte early, where the block always has data, and the shift drops
+    // that byte.
     if (count >= DIGIT_BYTES) return (view.getInt32(start - 1) << 8) | DIGIT_BYTES;
     return (count > 0 ? view.getUint8(start) << 24 : 0) | (count > 1 ? view.getUint8(start + 1) << 16 : 0) | count;
   }

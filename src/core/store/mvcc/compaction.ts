@@ -3,12 +3,14 @@
  * `sweep` commands then walk the history in small batches and remove obsolete versions. Because sweeps go through the
  * log, all members have the same state after every entry, and no entry takes long (docs/internals/node.md#compaction).
  *
- * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also
- * retains its tombstones, so a watch that starts there misses nothing.
+ * A sweep visits *changes*, that is puts and deletes, in the order of their positions (revision, sub). Each change
+ * makes the previous version of its key obsolete, and a delete also its own tombstone. As in etcd, the changes of the
+ * compacted revision itself stay, tombstones included, so a watch that starts there misses nothing.
+ *
+ * For example, a key was put at the revisions 3, 5 and 9. A compaction at 7 removes the first version when the sweep
+ * reaches revision 5. The second stays, because it is the key's value at 7.
  * Invariants: K6 (exact reads at retained revisions), D1 (replicas have identical state), W3 (no skipped events), W9
  * (no watches below the compacted revision).
- *
- * A change is one put or delete, at a position (revision, sub).
  */
 
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
@@ -44,7 +46,10 @@ export class Compaction {
     return this.#position;
   }
 
-  /** The history is complete from this position on. It always includes all changes of the compacted revision. */
+  /**
+   * The position from which the history is complete: that of the sweep, but never after the start of the compacted
+   * revision.
+   */
   get start(): Position {
     const compacted = { revision: Math.max(FIRST_REVISION, this.#kv.revisions.compacted), sub: 0 };
     return this.#position !== undefined && isBefore(this.#position, compacted) ? this.#position : compacted;
@@ -71,7 +76,8 @@ export class Compaction {
     const { revisions, history } = this.#kv;
     if (revision <= revisions.compacted) return 'compacted';
     if (revision > revisions.current) return 'futureRevision';
-    // Start at the last compacted revision, whose deletions were kept, or at the position of an unfinished sweep.
+    // The new sweep begins where the history does: at an unfinished sweep, or else at the revision that was compacted
+    // before, whose tombstones have been kept until now.
     const { start } = this;
     revisions.compact(history.roundUp(revision));
     history.onCompacted();
@@ -79,7 +85,7 @@ export class Compaction {
     return undefined;
   }
 
-  /** Sweeps up to `to` (excluded) or the end. Returns the number of versions removed. */
+  /** Applies a `sweep` command: visits the changes before `to`, and returns the number of versions removed. */
   *sweep(to: Position): Steps<number> {
     if (this.#position === undefined || !isBefore(this.#position, to)) return 0;
     const slots = new Set<KeySlot>();
@@ -98,8 +104,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the end position for the next sweep, or undefined if none is needed. A sweep covers at least one change,
-   * and stops after `changesMax` changes or `bytesMax` of removed records.
+   * Returns the position up to which the leader should propose the next sweep, or undefined if none is needed. A sweep
+   * covers at least one change, and stops after `changesMax` changes or `bytesMax` of removed records.
    */
   next(changesMax: number, bytesMax: number): Position | undefined {
     const from = this.#position;
@@ -123,8 +129,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota
-   * obsolete. Stops at the current revision, or after `changesMax` changes.
+   * Returns the lowest revision at which a new compaction would free `bytes` of the quota. The search ends early at the
+   * current revision, or after `changesMax` changes, and the result then frees less.
    */
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;
@@ -145,7 +151,10 @@ export class Compaction {
     return revisions.current;
   }
 
-  /** Ends a sweep that has reached the revisions that a `bump` command skipped, which have no changes. */
+  /**
+   * A `bump` command compacts everything and jumps to a far higher revision. No change is left to visit then, so this
+   * ends the sweep, and restarts the history at the new revision.
+   */
   skipGap(): void {
     this.#position = undefined;
     this.#kv.history.restart(this.start);
@@ -163,6 +172,7 @@ export class Compaction {
     let { revision, sub } = from;
     const { history, revisions } = this.#kv;
     while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
+      // The oldest revision may have lost its first changes, so the history's change i has the sub `first + i`.
       const count = history.changeCount(revision);
       const first = history.firstSubAt(revision);
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
@@ -177,11 +187,12 @@ export class Compaction {
   /** Counts a key's oldest versions that the changes before `position` have made obsolete. */
   #countObsolete(slot: KeySlot, position: Position): number {
     const { history, revisions } = this.#kv;
+    // `firstAfter` returns an index among the key's versions, which is also the number of versions before it.
     const visited = history.keys.firstAfter(slot, position.revision, position.sub - 1);
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
     const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
-    // The last visited version is still the key's value at `position`, unless it is a tombstone.
+    // The last visited version is still the key's value at `position`, unless it is a tombstone (`version` 0).
     return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
   }
 

@@ -1,7 +1,19 @@
 /**
- * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is
- * queued per watcher. Changes below the compacted revision are hidden, but remain until a sweep removes them.
- * Revisions are consecutive, except for the gaps that `skip` commands leave.
+ * Lists all changes in revision order, for watchers, compaction and historical hashes. A *change* is the version that
+ * one put or delete has written. Watchers are cursors over this list, so nothing is queued per watcher. Changes below
+ * the compacted revision are hidden, but remain until a sweep removes them.
+ *
+ * `#addresses` has an element for each change, and `#revisionStarts` one for each revision. Revisions are consecutive,
+ * except for the gaps that `skip` commands leave. Here, revision 3 changed two keys, and a skip then moved to 900:
+ *
+ *     revision           2    3       900    901
+ *     #addresses         a    b  c    d      e
+ *     #revisionStarts    0    1       3      4
+ *     place              0    1       2      3
+ *
+ * A revision's *place* is its index in `#revisionStarts`. It is the revision minus a base, which grows at each gap:
+ * here from 2 to 898. Dropping old elements changes no index. The change d is the *gap marker* that `skip.ts` writes,
+ * and is recognized by its empty key.
  * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
  */
 import { assert } from '../../../base/assert.ts';
@@ -27,7 +39,7 @@ const arrayChangesMax = 64;
 export interface Gap {
   readonly after: number;
   readonly before: number;
-  /** `History.#baseRevision` for the revisions below the gap. */
+  /** The base for the places of the revisions between the previous gap and this one. */
   readonly baseRevision: number;
 }
 
@@ -37,11 +49,11 @@ export class History {
   readonly #index: KeyIndex;
   /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
-  /** For each revision, the index of its first change, modulo 2^32. See `#placeOf`. */
+  /** For each revision, the index in `#addresses` of its first change, modulo 2^32. */
   readonly #revisionStarts = new NumberQueue();
   /** Ascending. */
   readonly #gaps: Gap[] = [];
-  /** The difference between a revision above the last gap and its place in `#revisionStarts`. */
+  /** The base for the places of the revisions above the last gap. */
   #baseRevision = FIRST_REVISION;
   /** The oldest retained revision. */
   #firstRevision = FIRST_REVISION;
@@ -74,10 +86,12 @@ export class History {
     return this.revisions.compacted;
   }
 
-  /** Whether the change may follow the last one. Only a gap marker, whose key is empty, may leave a gap. */
+  /** Whether the change may follow the last one: it begins the next revision, or continues the last. */
   isNext({ modRevision, sub }: Change, keyLength: number): boolean {
     const newest = this.#lastRevision();
+    // Only a gap marker may leave revisions out.
     if (keyLength === 0) return modRevision > newest && sub === 0;
+    // An empty history may begin in the middle of a revision (see `#firstSub`).
     if (modRevision === newest + 1) return sub === (newest < this.#firstRevision ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
   }
@@ -100,10 +114,7 @@ export class History {
     this.#addresses.push(address);
   }
 
-  /**
-   * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last
-   * change without a gap.
-   */
+  /** Appends the changes [from, to) of a run that was loaded from the backend. The caller has checked their order. */
   restore({ addresses, startsRevision }: VersionRun, from: number, to: number): void {
     for (let at = from; at < to; at++) {
       const address = addresses[at] as VersionAddress;
@@ -164,9 +175,9 @@ export class History {
   /** The index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
   #indexOf(revision: number): number {
     const { start, end } = this.#addresses;
-    return revision > this.#lastRevision()
-      ? end
-      : start + ((this.#revisionStarts.at(this.#placeOf(revision)) - start) >>> 0);
+    if (revision > this.#lastRevision()) return end;
+    // Only the low 32 bits of the index are stored. They suffice for its distance from `start`.
+    return start + ((this.#revisionStarts.at(this.#placeOf(revision)) - start) >>> 0);
   }
 
   /** Returns the `sub` of a revision's first retained change. See `#firstSub`. */
@@ -231,7 +242,10 @@ export class History {
     }
   }
 
-  /** Called when all watchers are synced, or the cache is full. It keeps events out of V8's old generation. */
+  /**
+   * Called when all watchers are synced, or the cache is full. Events that stayed any longer would move to V8's old
+   * generation, where they are expensive to collect.
+   */
   clearEventCache(): void {
     if (this.#eventCache.size > 0) this.#eventCache = new Map();
     this.#eventCacheBytes = 0;

@@ -1,8 +1,12 @@
 /**
- * The ordered index of keys, like etcd's treeIndex. A key is live if its newest version is a value, and dead if it is a
- * tombstone. Live and dead keys are in separate trees, so reads at the current revision never scan deleted keys.
+ * Finds keys, like etcd's treeIndex. Its structures hold only slots, for which `KeyTable` has the keys and versions.
  *
- * The trees hold the slots of `KeyTable`.
+ * A hash table finds a single key, and two trees find ranges. A key is *live* if its newest version is a value, and
+ * *dead* if that is a tombstone, whose `version` is 0. Dead keys stay until compaction, for reads at older revisions.
+ * They have a tree of their own, so that reads at the current revision never scan them.
+ *
+ * A long range is read in pages. `${key}\0` is the first possible key after `key`, and so begins the next page. A
+ * tree's `scan` continues for as long as its callback returns true.
  * Invariants: K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
 
@@ -11,8 +15,8 @@ import { type ByteString, byteString } from '../../../base/bytes.ts';
 import { SlotHashTable } from '../../../base/collections/slot-hash-table.ts';
 import { SlotTree } from '../../../base/collections/slot-tree.ts';
 import { valueCost } from '../../../base/steps.ts';
-import { parseLockKey } from '../../../proto/lock-key.ts';
 import type { KeyBatch } from '../load/key-batch.ts';
+import { LockIndex } from './lock-index.ts';
 import { keyStartAt } from './memory/block.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
@@ -52,8 +56,6 @@ export function covers(interval: Interval, key: ByteString): boolean {
 const readsPerChange = 16;
 /** Page size for full scans. */
 const pageKeys = 512;
-/** This many possible lock keys are examined at once. */
-const newLocksMax = 256;
 
 /** A page of versions in key order, and the unread rest of the interval. */
 export interface Page {
@@ -72,11 +74,8 @@ export class KeyIndex {
   readonly #lookup: SlotHashTable;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
-  /** The live keys that belong to a lock or an election. */
-  readonly #locks: SlotTree;
-  /** Live keys that may belong in `#locks`. Most are deleted before a read needs them, and are never examined. */
-  readonly #newLocks = new Set<KeySlot>();
-  /** The keys of locks and elections, by create revision. */
+  /** Two further indexes speed up the queries for locks: one in key order, and one in the order of creation. */
+  readonly locks: LockIndex;
   readonly queues = new QueueCache();
   /** A running count of work, to decide when to yield. Writing a value below 2 KiB adds 1, and a read adds less. */
   work = 0;
@@ -86,7 +85,7 @@ export class KeyIndex {
     this.keys = keys;
     this.#live = new SlotTree(keys);
     this.#dead = new SlotTree(keys);
-    this.#locks = new SlotTree(keys);
+    this.locks = new LockIndex(keys);
     this.#lookup = new SlotHashTable(keys, seed);
   }
 
@@ -122,10 +121,9 @@ export class KeyIndex {
     const wasLive = previous !== undefined && previous.version > 0;
     const slot = previous === undefined ? this.keys.newSlot() : previous.slot;
     const address = this.keys.add(slot, content);
-    // From its third version on, only its lease or a deletion changes whether a key is a lock's.
-    const mayChange = content.version < 3 || content.lease !== 0n || previous?.hasLease === true;
-    if (mayChange) this.#updateLocks(slot, previous, content);
+    if (content.lease !== 0n || previous?.hasLease === true) this.locks.onChanged(slot, previous, content);
     if (previous !== undefined && wasLive === isLive) return address;
+    // The key is new, or moves between the trees because it was deleted or created again.
     const key = byteString(content.key);
     if (previous === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
     else (wasLive ? this.#live : this.#dead).delete(key, slot);
@@ -135,31 +133,16 @@ export class KeyIndex {
     return address;
   }
 
-  #updateLocks(slot: KeySlot, previous: KeyVersion | undefined, { version, lease }: VersionContent): void {
-    if (previous !== undefined && !this.#newLocks.delete(slot) && isLockVersion(previous)) {
-      this.#locks.delete(previous.key, slot);
-    }
-    const mayBeLock = version > 0 && lease !== 0n;
-    if (mayBeLock && this.#newLocks.add(slot).size >= newLocksMax) this.#sortNewLocks();
-  }
-
-  #sortNewLocks(): void {
-    for (const slot of this.#newLocks) {
-      const newest = this.keys.newest(slot);
-      if (isLockVersion(newest)) this.#locks.add(newest.key, slot);
-    }
-    this.#newLocks.clear();
-  }
-
   /** Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. */
   restore({ first, newest, dead }: KeyBatch, count: number): void {
     this.keys.restore(first, newest, count);
     for (let slot = first; slot < first + count; slot++) {
       const version = this.keys.newest(slot);
       const { block, at, keyLength } = version;
-      if (isLockVersion(version)) this.#locks.append(slot, slot + 1);
+      this.locks.restore(slot, version);
       this.#lookup.restore(slot, block.bytes, keyStartAt(block, at), keyLength, block.view);
     }
+    // `append` takes a range of slots. Those between two dead keys are live.
     let next = first;
     for (const slot of dead) {
       this.#live.append(next, slot);
@@ -223,14 +206,6 @@ export class KeyIndex {
     return slots;
   }
 
-  /** The slots of the interval's lock keys, in order; undefined if there are more than `countMax`. */
-  lockSlots({ from, to }: Interval, countMax: number): KeySlot[] | undefined {
-    this.#sortNewLocks();
-    const slots: KeySlot[] = [];
-    this.#locks.scan(from, to, (slot) => slots.push(slot) <= countMax);
-    return slots.length > countMax ? undefined : slots;
-  }
-
   /** The newest values of the interval's first `keysMax` live keys. */
   livePage({ from, to }: Interval, keysMax: number): Page {
     const versions: KeyVersion[] = [];
@@ -250,7 +225,10 @@ export class KeyIndex {
     }
   }
 
-  /** Reads a page of about `keysMax` keys as of `revision`. */
+  /**
+   * Reads a page of about `keysMax` keys as of `revision`. A key that is dead now may have had a value then, so both
+   * trees are read.
+   */
   pageAt({ from, to }: Interval, revision: number, keysMax: number): Page {
     const { keys } = this;
     const [live, dead] = [this.#live, this.#dead].map((tree) => {
@@ -258,7 +236,8 @@ export class KeyIndex {
       tree.scan(from, to, (slot) => slots.push(slot) < keysMax);
       return slots;
     }) as [KeySlot[], KeySlot[]];
-    // If a list was cut off, the page is complete only up to its last key.
+    // If a tree has filled its list, it may have more keys, which could precede some in the other list. So the page
+    // ends at the lowest key at which a list was cut off.
     const lastSlots = [live[keysMax - 1], dead[keysMax - 1]].filter((slot) => slot !== undefined);
     const [end] = lastSlots.map((slot) => keys.keyAt(slot)).sort();
     const readValues = (slots: readonly KeySlot[]): KeyVersion[] => {
@@ -282,29 +261,21 @@ export class KeyIndex {
   }
 }
 
-/**
- * Whether `next` may follow `previous` in a key's history. It must be later, and either have the next version number or
- * be a tombstone after a value. A key's oldest retained version must be its first put, unless it is at or below the
- * compacted revision.
- */
+/** Whether `next` may follow `previous` in a key's history. `previous` is undefined for its oldest retained version. */
 export function isValidSuccessor(
   previous: KeyVersion | undefined,
   next: Pick<VersionContent, 'modRevision' | 'sub' | 'version'>,
   compacted: number,
   keyLength: number,
 ): boolean {
-  // The empty key has only gap markers.
+  // No client can write the empty key. It has only the tombstones that mark gaps in the history (`skip.ts`).
   if (keyLength === 0) return next.version === 0;
+  // A key begins with its first put, unless compaction has removed that.
   if (previous === undefined) return next.modRevision <= compacted || next.version === 1;
   const { modRevision, version } = previous;
   const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && previous.sub < next.sub);
-  const expected = version > 0 && next.version > 0 ? version + 1 : 1;
-  return isLater && (next.version === 0 ? version > 0 : next.version === expected);
-}
-
-/** Whether the version is a value of a key that is named after its lease, as those of locks and elections are. */
-export function isLockVersion(version: KeyVersion): boolean {
-  return version.version > 0 && version.hasLease && parseLockKey(version.key, version.lease) !== undefined;
+  // Only a live key can be deleted. A put counts on, which after a tombstone gives 1.
+  return isLater && (next.version === 0 ? version > 0 : next.version === version + 1);
 }
 
 export function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {

@@ -1,8 +1,9 @@
 /**
  * The multi-version key-value store, the counterpart of etcd's server/storage/mvcc.
  *
- * Every put or delete appends an immutable version, identified by (revision, sub). A delete appends a tombstone. Unlike
- * in etcd, all retained versions are in memory, so reads never touch the disk:
+ * Every put or delete appends an immutable version, identified by its revision and by `sub`, its number within that
+ * revision. The field `version` counts the puts since the key's creation, and is 0 in the tombstone that a delete
+ * appends. Unlike in etcd, all retained versions are in memory, so reads never touch the disk:
  *
  * - `Blocks` stores the versions off-heap and gives each a 32-bit address.
  * - `KeyTable` gives each key a slot and lists the addresses of its versions.
@@ -89,12 +90,12 @@ export class KvStore {
     this.#scalars = scalars;
   }
 
-  /** Quota bytes of keys, values and their history. */
+  /** What all versions count against the quota: their keys and values, and a fixed overhead each. */
   get sizeBytes(): number {
     return this.#contentBytes + this.#versionCount * versionQuotaBytes;
   }
 
-  /** Quota bytes of the current keys and values. */
+  /** The part of `sizeBytes` that is the current value of a key, and so cannot be compacted. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
@@ -125,7 +126,10 @@ export class KvStore {
 
   // ── effects ──
 
-  /** Applies a validated put: its lease must exist, and so must its key if required. */
+  /**
+   * Applies a validated put: its lease must exist, and so must its key if `needsKey`. A caller that has just looked the
+   * key up can pass the result, which saves a second lookup.
+   */
   put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
     const previous = newest !== undefined && newest.version > 0 ? newest : undefined;
     assert(previous !== undefined || !this.needsKey(put), 'K6: the key must exist for ignore_value or ignore_lease');
@@ -171,7 +175,10 @@ export class KvStore {
     return withLazyKvs({ type: 'deleteRange', deleted }, 'prevKvs', found);
   }
 
-  /** Deletes a live key, given its newest version. The cause is recorded only if the data format supports it. */
+  /**
+   * Deletes a live key, given its newest version. The tombstone stores the cause in place of a create revision, and the
+   * lease whose end deleted the key. In an older data format, it must have neither.
+   */
   delete(newest: KeyVersion, cause: DeleteCause = deleteCauses.deleted, lease: LeaseId = NO_LEASE): void {
     const recordsCause = this.#scalars.get('format') >= extrasDataFormat;
     const content: VersionContent = {
@@ -187,7 +194,10 @@ export class KvStore {
     this.records.putVersion(this.#add(newest, content));
   }
 
-  /** Adds the only change of the revision to which a `skip` or `bump` command has moved. */
+  /**
+   * A `skip` or `bump` command moves to a revision without changing a key, but the history needs a change in every
+   * revision. This adds one: a tombstone of a key that does not exist (see `skip.ts`).
+   */
   addMarker(marker: VersionContent): void {
     this.records.putVersion(this.#add(this.index.seek(marker.key).newest, marker));
   }

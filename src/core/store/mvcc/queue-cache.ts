@@ -1,9 +1,10 @@
 /**
- * Caches the keys of lock and election prefixes in create revision order. Each of thousands of waiters queries the
- * oldest key and its own predecessor, which would otherwise scan the whole prefix. The cache is not replicated and does
- * not affect results.
+ * Caches the keys under the prefix of a lock or an election, in the order of their creation. Each of thousands of
+ * waiters asks for the oldest key and for its own predecessor, and each such query would otherwise scan the whole
+ * prefix. The cache is not replicated and does not affect results.
  *
- * A queue is the list for one prefix. It refers to each key by its slot.
+ * A `Queue` is the list for one prefix. `range.ts` builds it at the first such query, and `KeyIndex` then reports every
+ * key that is created or deleted. When the cache is full, the queue that was built first is dropped.
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { assert } from '../../../base/assert.ts';
@@ -57,7 +58,8 @@ export class Queue {
   lastUpTo(createRevision: number): QueueLookup {
     const last = this.#before(...this.#lowerBound(createRevision + 1));
     if (last === undefined) return { version: undefined, more: false };
-    // Keys created in the same revision are in ascending byte order for both sort directions.
+    // One txn can create several keys. A range returns those in ascending byte order even if it sorts by descending
+    // revision, so the result is the first of them.
     const [chunk, at] = this.#lowerBound(last.createRevision);
     const isOldest = this.#chunks[0]?.[0] === last;
     return { version: this.#newestVersion(this.#chunks[chunk]?.[at]), more: !isOldest };
@@ -94,13 +96,14 @@ export class Queue {
   }
 
   #insert(chunk: number, at: number, entry: QueueEntry): void {
-    // An entry at the end goes into the last chunk.
+    // The position after all entries is given as a chunk that does not exist. Such an entry goes into the last chunk.
     const isLast = chunk === this.#chunks.length && chunk > 0;
     const into = isLast ? chunk - 1 : chunk;
     const entries = this.#chunks[into] ?? [];
     if (into === this.#chunks.length) this.#chunks.push(entries);
     entries.splice(isLast ? entries.length : at, 0, entry);
     if (entries.length > chunkEntriesMax) {
+      // Keys normally join at the end, so the last chunk stays full. Any other is halved, to leave room.
       this.#chunks.splice(into + 1, 0, entries.splice(isLast ? chunkEntriesMax : chunkEntriesMax / 2));
     }
     this.#count += 1;

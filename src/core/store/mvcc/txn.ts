@@ -1,8 +1,11 @@
 /**
- * Transactions (etcd: server/etcdserver/txn). A txn runs in three phases: the compares choose a branch at each nesting
- * level, the chosen operations are validated, and they are applied in one revision. As in etcd, the first two phases
- * see the state before the txn. A txn is also rejected if one operation deletes a key that a later one requires. The
- * codec limits nesting to `txnDepthMax`.
+ * Transactions (etcd: server/etcdserver/txn). `TxnExecutor.run` has three phases:
+ *
+ * 1. The compares choose a branch at each nesting level. The codec limits nesting to `txnDepthMax`.
+ * 2. The chosen operations are validated. Nothing can be undone later, so this phase must find every error.
+ * 3. They are applied, all in one revision.
+ *
+ * As in etcd, the first two phases see the state before the txn. A large txn pauses between operations (`Steps`).
  * Invariants: K6 (exact reads at retained revisions), L9 (the last put determines the lease), K2 (one revision per
  * modifying command).
  */
@@ -47,7 +50,10 @@ export function applyTxn(
   return trySinglePut(kv, txn, leases) ?? new TxnExecutor(kv, LATEST_REVISION, leases).run(txn);
 }
 
-/** The fast path for one put guarded by at most one successful single-key compare. Otherwise only returns undefined. */
+/**
+ * Applies a txn of the form "if this key is unchanged, put it" without the cost of generators. It takes one put and at
+ * most one single-key compare. For any other txn, or if the compare fails, it changes nothing and returns undefined.
+ */
 function trySinglePut(
   kv: KvStore,
   { compares, success }: Txn,
@@ -74,7 +80,8 @@ export function* executeReadOnlyTxn(kv: KvStore, txn: Txn): Steps<TxnResult | Re
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    // Not `yield*`: sorting a range yields `storeNotNeeded`, but later ranges still read the store.
+    // While a range is sorted, it yields `storeNotNeeded`, which lets a sweep remove old versions. The txn's next range
+    // may still need those, so that value must not reach the caller, as it would with `yield*`.
     yield;
   }
 }
@@ -88,7 +95,10 @@ function isRange(op: TxnOp): boolean {
   return op.type === 'range';
 }
 
-/** The cost of a multi-key range, where a small put costs 1. It is the worst case of finding a lock's oldest key. */
+/**
+ * Work is counted in small puts, to decide when to pause. A range over several keys is charged the worst case of
+ * finding a lock's oldest key.
+ */
 const rangeWork = 48;
 /** The work charged for selecting or validating an operation, and for checking it against one earlier delete. */
 const checkWork = 1 / 8;
@@ -194,6 +204,7 @@ class TxnExecutor {
       const op = ops[at] as ChosenOp;
       const workBefore = index.work;
       const response = this.#applyOp(op);
+      // An operation returns either its result, or the steps that compute it.
       responses[at] = 'type' in response ? response : yield* response;
       if (this.#pauses.due(op.type === 'put' ? index.work - workBefore : 1)) yield;
     }
@@ -240,11 +251,15 @@ function checkOp(
   }
 }
 
+/**
+ * A lease that the txn itself carries does not exist yet. It is granted after the validation, if a put refers to it.
+ */
 function checkPutLease(kv: KvStore, put: Put, leases: DeclaredLeases | undefined): RejectionReason | undefined {
   if (leases?.has(put.lease)) return leases.reference(put.lease);
   return kv.isLeaseMissing(put) ? 'leaseNotFound' : undefined;
 }
 
+/** A put with `ignoreValue` or `ignoreLease` needs its key, which an earlier operation must not have deleted. */
 function checkPutKey(kv: KvStore, put: Put, deleted: readonly Interval[]): RejectionReason | undefined {
   if (kv.isKeyMissing(put)) return 'keyNotFound';
   if (!kv.needsKey(put)) return undefined;

@@ -1,10 +1,14 @@
 /**
- * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys
- * sort. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change;
- * the tests contain golden copies. Invariants: S2 (corrupt data is never used), D1 (replicas have identical state), D3
- * (replay is idempotent).
+ * The schema of the backend, which is an ordered map from keys to values. The first byte of a key is the record's
+ * *family* (type). Integers are big-endian, so that keys sort. The layouts must not change; the tests contain golden
+ * copies.
+ *
+ * A record is built in one buffer, as a `RawRecord`: its key, its body, and room for a CRC-32 of both. `sealRecord`
+ * fills that in, and splits the buffer into key and value. `defineLayout` turns the sizes of fields into their offsets,
+ * and an empty field `keyEnd` marks where the key ends.
  *
  * The meta, version, alarm, auth and partial-write records are declared in the `*-record.ts` files of this folder.
+ * Invariants: S2 (corrupt data is never used), D1 (replicas have identical state), D3 (replay is idempotent).
  */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
@@ -37,7 +41,7 @@ const FAMILY_BYTES = 1;
  * would make changing a single lease more expensive.
  */
 export const LEASES_PER_PAGE = 32;
-/** The leases follow in slot order. */
+/** `slots` is a bitmap of the occupied slots. Their leases follow in slot order, each as in `leaseLayout`. */
 export const leasePageHeader = defineLayout({ family: 1, page: 4, keyEnd: 0, slots: 4 });
 /** `remainingMs` is the time that the lease had left at its last checkpoint, or 0 without one. */
 export const leaseLayout = defineLayout({ idHigh: 4, idLow: 4, stamp: 8, grantedMs: 8, remainingMs: 8 });
@@ -141,13 +145,14 @@ export function writeVersionRecord({ bytes, view }: BufferView, at: number, vers
   view.setUint8(at + versionHeader.family, FAMILY.version);
   setUint64(view, at + versionHeader.modRevision, version.modRevision);
   view.setUint32(at + versionHeader.sub, version.sub);
+  // A tombstone has no create revision, and stores the cause of the deletion in its place.
   setUint64(view, at + versionHeader.createRevision, version.createRevision || version.cause);
   setUint64(view, at + versionHeader.version, version.version);
   view.setInt32(at + versionHeader.leaseHigh, version.leaseHigh);
   view.setInt32(at + versionHeader.leaseLow, version.leaseLow);
   view.setUint32(at + versionHeader.keyLength, keyLength);
   const to = at + versionHeader.size;
-  // A short value follows its key in the block.
+  // A short value directly follows its key in the block, so one copy moves both.
   if (keyLength + valueLength > wordCopyBytesMax) version.copyValue(bytes, version.copyKey(bytes, to));
   else copyWords(block.view, keyStartAt(block, version.at), keyLength + valueLength, view, to);
 }
@@ -171,7 +176,10 @@ export function scalarRecord(id: number, value: number): RawRecord {
   return { bytes, keyLength: scalarLayout.keyEnd };
 }
 
-/** Decodes a record, or returns an error message if invalid. Versions and lease pages refer to the input's memory. */
+/**
+ * Decodes a record. Returns an error message if it is invalid, and an `UnknownRecord` if it needs a newer release.
+ * Versions and lease pages refer to the input's memory.
+ */
 export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRecord | string {
   if (record.buffer.bytes[record.start] === FAMILY.version) {
     return readVersion(record) ?? 'a key record of the wrong size';

@@ -2,9 +2,12 @@
  * Queues the pending backend writes of one part of the state, and maintains the sum of the hashes of that part's
  * records, which goes into the state digest (see `RecordSum`).
  *
- * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New
- * versions are laid out as packs, which the backend copies as they are. Each other operation gets its own object only
- * as the batch is read, since creating all of them at once would block for 10 to 40 ms.
+ * With an object and a buffer for each write, thousands of them would dominate garbage collection. So the queue is a
+ * list of two kinds of large parts, which create the operations only while the backend reads them:
+ *
+ * - A `Chunk` has encoded records, one after another. Consecutive new versions form a pack (`RecordPack`), which the
+ *   backend copies as it is.
+ * - `DeferredVersions` only refers to versions in memory. It takes the new versions once the queue is very long.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../../base/binary/buffer-view.ts';
@@ -28,7 +31,13 @@ const ENCODED_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A buffer of encoded operations. */
 class Chunk extends BufferView implements OpsPart {
-  /** A triple per span. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
+  /**
+   * Three numbers describe each span of the buffer. Their signs tell the kinds apart:
+   *
+   *     put of a record         start    key length    size of the record
+   *     deletion (only a key)   start    key length    -size of the deleted record
+   *     pack of versions        start    -count        size of the pack
+   */
   readonly #spans: number[] = [];
   /** The number of operations. */
   length = 0;
@@ -43,8 +52,9 @@ class Chunk extends BufferView implements OpsPart {
   addVersion(version: KeyVersion, size: number): number {
     const spans = this.#spans;
     const { end: at } = this;
-    // Start a pack, unless the last span is one. Then extend it by this record.
-    if (spans.length === 0 || (spans[spans.length - 2] as number) > 0) spans.push(at, 0, 0);
+    const endsWithPack = spans.length > 0 && (spans[spans.length - 2] as number) < 0;
+    if (!endsWithPack) spans.push(at, 0, 0);
+    // The pack's negated count falls by one, and its size grows.
     (spans[spans.length - 2] as number)--;
     (spans[spans.length - 1] as number) += size;
     this.view.setUint32(at, size);
@@ -98,8 +108,9 @@ class DeferredVersions implements OpsPart {
 export class WriteQueue {
   readonly sum = new RecordSum();
   #parts: OpsPart[] = [];
-  /** Buffers of the last drained batch, which may still be in use, and of the batch before it, which can be reused. */
+  /** The buffers of the last drained batch, which the backend may still be reading. */
   #inUse: Buffer[] = [];
+  /** The buffers of the batch before that, which new chunks reuse. */
   #spare: Buffer[] = [];
   #pendingBytes = 0;
   /** Used to encode records that are only hashed. */
@@ -118,6 +129,7 @@ export class WriteQueue {
       this.sum.add(chunk.bytes, chunk.addVersion(version, size), chunk.end, chunk.view);
       return;
     }
+    // The sum needs the record now, so it is encoded for that, and again when the backend reads it.
     const { bytes, view } = this.#encodeToScratch(version, size);
     this.sum.add(bytes, 0, size - CRC_BYTES, view);
     this.#ensureDeferred().versions.push(version);

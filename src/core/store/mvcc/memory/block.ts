@@ -1,29 +1,33 @@
 /**
  * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed`
  * flag changes. A reader can therefore keep using a version after the store has dropped it, by holding its block.
- * `Blocks` is the allocator.
+ * `Blocks` is the allocator, `version-writer.ts` writes versions, and the functions here read them in place.
  *
  * A version consists of native-endian 32-bit words, and `at` is the word offset at which it starts. This layout is
- * never written to disk.
+ * never written to disk. To keep the usual version small, most parts are present only if its `FLAG` says so:
  *
- *     `headerWords`
- *     `leaseWords`               if `lease`; in a tombstone, the expired or revoked lease
- *     `counterWords`             if `counters`; omitted for a first version or a tombstone
- *     `wideWords`                if `wide`
- *     index into `largeValues`   if `largeValue`; otherwise the value follows the key
- *     key · value
+ *     part                       words   present
+ *     `headerWords`              4       always
+ *     `leaseWords`               2       if `lease`; in a tombstone, it is the expired or revoked lease
+ *     `counterWords`             4       if `counters`; a key's first put and a tombstone imply their values
+ *     `wideWords`                2       if `wide`: the lengths and `sub` do not fit in the header (see `isWide`)
+ *     index into `largeValues`   1       if `largeValue`: the value is in a buffer of its own
+ *     key, then value                    the value unless `largeValue`; padded to an even number of words
  */
 
 import { compareViews } from '../../../../base/binary/key-order.ts';
 import { defineLayout } from '../../../../base/binary/layout.ts';
 import { allocStateMemory, allocStatePages, type ByteString, readInt32LE } from '../../../../base/bytes.ts';
 
-/** The values of `lease` and `counters` equal the number of words that they add. */
+/** The values of `lease` and `counters` equal the number of words that they add, so masking gives an offset. */
 export const FLAG = { wide: 1, lease: 2, counters: 4, largeValue: 8, deletion: 16, freed: 128 } as const;
 /** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause`. */
 export const CAUSE_SHIFT = 5;
 export const CAUSE_MAX = 3;
-/** `lengths` is a `narrowWord`, or only the key length if the version is wide. */
+/**
+ * The third word has the flags in its top byte, and the high bits of the revision below. `lengths` is a `narrowWord`,
+ * or only the key length if the version is wide.
+ */
 export const headerWords = defineLayout({ slot: 1, revisionLow: 1, flagsAndRevisionHigh: 1, lengths: 1 });
 export const leaseWords = defineLayout({ low: 1, high: 1 });
 export const counterWords = defineLayout({ createLow: 1, createHigh: 1, versionLow: 1, versionHigh: 1 });
@@ -78,6 +82,7 @@ function wideWord(flags: number): number {
   return HEADER_WORDS + (flags & (FLAG.lease | FLAG.counters));
 }
 
+/** A narrow word has, from its lowest bit on, 9 bits of key length, 7 of `sub` and 16 of value length. */
 export const KEY_BITS = 9;
 export const SUB_BITS = 7;
 export const VALUE_SHIFT = KEY_BITS + SUB_BITS;
@@ -141,10 +146,14 @@ export function wordsAt(block: Block, at: number): number {
   const { words } = block;
   const valueLength = (flagsAt(words, at) & FLAG.largeValue) === 0 ? valueLengthAt(words, at) : 0;
   const end = keyStartAt(block, at) + keyLengthAt(words, at) + valueLength;
+  // Round the end up to a whole word, and then the size up to an even number.
   return (((end + 3) >>> 2) - at + 1) & ~1;
 }
 
-/** Compares the version's key with `key`. See `SlotKeys.compare` for the contract. */
+/**
+ * Returns 0 if the version's key equals `key`. Otherwise returns the length of their common prefix plus 1, negated if
+ * the version's key is smaller. The caller knows that the first `knownPrefix` bytes are equal.
+ */
 export function compareKeyAt(block: Block, at: number, key: ByteString, knownPrefix: number): number {
   const { bytes } = block;
   const start = keyStartAt(block, at);
@@ -192,7 +201,7 @@ export const loopBytesMax = 64;
 export function copyBytes(from: Uint8Array, start: number, end: number, to: Buffer, at: number): number {
   const length = end - start;
   if (length <= loopBytesMax) for (let i = 0; i < length; i++) to[at + i] = from[start + i] as number;
-  // `set` and `copy` move shared memory byte by byte, which takes seven times as long.
+  // `fill` with a pattern of the same length is a copy. `set` and `copy` take seven times as long on shared memory.
   else to.fill(length === from.length ? from : from.subarray(start, end), at, at + length);
   return at + length;
 }

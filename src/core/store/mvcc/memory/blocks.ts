@@ -188,6 +188,7 @@ export class Blocks {
     // A negative index would permanently deoptimize this access.
     const open = this.#openNumber < 0 ? undefined : this.#blocks[this.#openNumber];
     if (open !== undefined && open.end + words <= open.words.length) return this.#openNumber;
+    // Up to the maximum, a new block is about as large as all others together, so a small store stays small.
     const powerOfTwo = 2 ** Math.floor(Math.log2(this.#allocatedBytes + 1));
     const blockBytes = Math.min(blockBytesMax, Math.max(blockBytesMin, powerOfTwo));
     // A large version gets its own block, so that the open block is not closed while mostly empty.
@@ -199,7 +200,10 @@ export class Blocks {
   }
 }
 
-/** An upper bound on the address space that a tombstone uses. It allows for blocks closed when three quarters full. */
+/**
+ * An upper bound on the address space that a key's tombstone uses. A block may be closed when only three quarters full,
+ * so half of the size is added. A very large tombstone takes a block, and so all of that block's addresses.
+ */
 export function deletionBytes(keyLength: number): number {
   const bytes = tombstoneHeaderBytesMax + keyLength;
   return bytes > blockBytesMax / 4 ? blockBytesMax : bytes + (bytes >>> 1);

@@ -1,6 +1,7 @@
 /**
- * Maps each key's slot to the addresses of its retained versions in `Blocks`, oldest first. The table is off-heap. It
- * uses four bytes for a key with one version and about eight for each further version. `KeyIndex` maps keys to slots.
+ * Maps each key's slot to the addresses of its retained versions in `Blocks`. A key's versions have indexes from 0, the
+ * oldest. The newest address is stored by itself, and the older ones in a list, so a key with one version takes only
+ * four bytes, and each further version about eight. The table is off-heap. `KeyIndex` maps keys to slots.
  * Invariants: D3 (replay is idempotent), K6 (exact reads at retained revisions), S5 (growth stops before space runs
  * out).
  */
@@ -21,9 +22,10 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   readonly blocks = new Blocks();
   /** The address of each key's newest version, or 0 for a free slot. */
   readonly #newest = new Int32Column();
-  /** The `NumberLists` handle of each key's older versions. For a free slot, the next free slot plus 1. */
+  /** The handle in `#lists` of each key's older versions. For a free slot, the next free slot plus 1. */
   readonly #older = new Int32Column();
   readonly #lists = new NumberLists();
+  /** The free slots form a linked list through `#older`. This is the first of them plus 1, or 0 if there is none. */
   #freeHead = 0;
   #slotCount = 0;
   #keyCount = 0;
@@ -138,6 +140,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     const olderCount = Math.min(count, this.#lists.length(older));
     if (olderCount > 0) this.#older.set(slot, this.#lists.dropFirst(older, olderCount));
     if (olderCount === count) return;
+    // The newest version is gone too, so the slot becomes free.
     assert(olderCount === count - 1, 'K6: count must not exceed the number of versions');
     this.#countKey(this.newest(slot).keyLength, -1);
     this.#newest.set(slot, 0);
@@ -145,6 +148,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     this.#freeHead = slot + 1;
   }
 
+  /** Replaces the address of a version that defragmentation has moved. */
   onMoved(slot: KeySlot, from: VersionAddress, to: VersionAddress): void {
     const { modRevision, sub } = this.blocks.at(to);
     if (this.#newestAddress(slot) === from) this.#newest.set(slot, to);

@@ -1,6 +1,8 @@
 /**
- * An accessor for one version of a key. Instances are created on demand and hold only a block and an offset. See
- * `block.ts` for the layout.
+ * An accessor for one version of a key. Instances are created on demand and hold only a block and an offset. The
+ * getters decode the fields from the block each time. A version omits the fields that its flags imply: a key's first
+ * put, for example, stores no counters, because its `version` is 1 and it was created at its own revision. `block.ts`
+ * has the layout.
  */
 
 import { int64From } from '../../../../base/binary/int64.ts';
@@ -37,10 +39,11 @@ export const UNKNOWN_SLOT = -1;
 export interface VersionContent {
   readonly key: Uint8Array;
   readonly modRevision: number;
+  /** The number of this change within its revision, from 0. */
   readonly sub: number;
   /** For a tombstone, its `DeleteCause`, which `KeyVersion.cause` returns. */
   readonly createRevision: number;
-  /** 0 for a tombstone. */
+  /** The number of puts since the key was created, or 0 for a tombstone. */
   readonly version: number;
   readonly value: Uint8Array;
   /** For a tombstone, the expired or revoked lease (see `DeleteInfo`). */
@@ -167,6 +170,7 @@ export class KeyVersion {
     const otherBuffer = other.#valueBuffer();
     const otherStart = other.#valueStart();
     const shared = Math.min(this.valueLength, other.valueLength);
+    // A loop over the first bytes is faster than a call into native code, and often finds the difference.
     for (let i = 0; i < Math.min(shared, loopBytesMax); i++) {
       const difference = (buffer[start + i] as number) - (otherBuffer[otherStart + i] as number);
       if (difference !== 0) return difference;
