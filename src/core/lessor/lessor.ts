@@ -94,6 +94,7 @@ export class Lessor implements LeaseAttachments {
     return this.#ids.size;
   }
 
+  /** The number of leases of the team with this number (`proto/team.ts`). */
   countOfTeam(number: number | undefined): number {
     return number === undefined ? 0 : (this.#teamCounts[number - teamNumberMin] ?? 0);
   }
@@ -302,6 +303,7 @@ export class Lessor implements LeaseAttachments {
   }
 
   #countForTeam(slot: number, change: number): void {
+    // The top 16 bits of a lease's id are its team's number. A lower value belongs to no team.
     const at = (this.#ids.hiAt(slot) >> 16) - teamNumberMin;
     if (at >= 0) this.#teamCounts[at] = (this.#teamCounts[at] as number) + change;
   }

@@ -1,7 +1,13 @@
 /**
- * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can
- * be granted and revoked meanwhile. A lease that is never revoked keeps its slot and id, so it is returned exactly
- * once.
+ * Lists the leases that meet a search, one page at a time, ordered by unsigned id. The lease table is not sorted by id,
+ * so each page takes two phases:
+ *
+ * 1. A scan collects the smallest ids after the previous page (`SmallestIds`). It visits either all leases, or, if the
+ *    search is limited to few keys, only those keys and their leases.
+ * 2. The keys of each collected lease are read.
+ *
+ * Both phases yield, so leases can be granted and revoked meanwhile. A lease that is never revoked keeps its slot and
+ * id, so it is returned exactly once.
  * Invariants: L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -16,7 +22,7 @@ import { listLeaseKeys } from './list.ts';
 export interface LeaseSearch {
   /** Selects only leases with a key in this interval. */
   readonly keys: Interval | undefined;
-  /** Selects only leases whose keys are all in these ranges. The others affect neither the page nor its cursor. */
+  /** The keys that the caller may read. A lease with any other key is left out, and does not even show in `next`. */
   readonly readable?: Ranges | undefined;
   /** With `readable`, selects a lease without keys only if this accepts it. */
   readonly isVisible?: (id: LeaseId) => boolean;
@@ -58,6 +64,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
   const ranges = search.keys === undefined ? search.readable : [search.keys];
   if (ranges !== undefined && hasFewKeys(lessor, index, ranges, search.countMax)) {
     if (!search.withoutKeys) yield* scanKeys(lessor, index, ranges, search, smallest);
+    // A search that is limited only by permissions also finds leases without keys, to which no key leads.
     if (search.keys === undefined) yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
   } else {
     yield* scanLeases(lessor, search, smallest);
@@ -134,7 +141,7 @@ function* scanKeys(
   }
 }
 
-/** Whether the lease's keys meet the search. Its newest key often decides that. */
+/** Whether the lease's keys meet the search. The newest key often decides that, which saves reading them all. */
 function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
   const { keys: interval, readable } = search;
   const [newest, second] = lessor.newestKeysOf(id, 2);
@@ -153,6 +160,7 @@ function* selectKeys(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<re
   if (interval === undefined && readable === undefined) return newest;
   const inInterval: KeyVersion[] = [];
   const pauses = new PauseCounter(keysPerStep);
+  // If `newest` is shorter than its limit, it has all keys of the lease.
   for (const version of newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id)) {
     if (readable !== undefined && !containsKey(readable, version.key)) return undefined;
     if (interval !== undefined && inInterval.length < keysMax && covers(interval, version.key)) {
@@ -173,7 +181,10 @@ function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
   }
 }
 
-/** Collects the `countMax` smallest ids greater than `after`, from ids that arrive in any order. */
+/**
+ * Collects the `countMax` smallest ids greater than `after`, from ids that arrive in any order. Its buffer holds twice
+ * that many. When that is full, `trim` keeps the smaller half, and from then on no id above those is accepted.
+ */
 class SmallestIds {
   readonly #after: bigint;
   readonly #countMax: number;

@@ -1,7 +1,15 @@
 /**
- * Decides when the applied state is flushed to the backend and how far the log is compacted. The backend never runs
- * ahead of the WAL, and the log is compacted only up to a *completed* backend write. Invariants: S1 (acknowledged
- * writes survive power loss), D3 (replay is idempotent), V6 (pending work is bounded).
+ * Decides when the applied state is written to the backend, and how much of the Raft log is then dropped.
+ *
+ * After a crash, a member loads the backend and replays the log from there. So the backend must never be ahead of the
+ * WAL, and the log is compacted only up to a *completed* backend write.
+ *
+ * A follower that needs a dropped entry must get a snapshot, which is slow. `#compactLog` therefore keeps more:
+ *
+ * - The *tail*, a fixed amount of the newest entries. `tailBase` is the index before it.
+ * - The entries that a lagging follower needs, if they are much smaller than the state.
+ * - The entries after a snapshot that is being sent, or that its receiver is still loading.
+ * Invariants: S1 (acknowledged writes survive power loss), D3 (replay is idempotent), V6 (pending work is bounded).
  */
 
 import { assert } from '../../base/assert.ts';
@@ -186,7 +194,10 @@ export class BackendWriter {
     this.#ports.wal.dropUpTo(upTo);
   }
 
-  /** The index after which the log is retained so that restarting or slow members need no snapshot of a large state. */
+  /**
+   * Returns the index after which the log is retained for lagging followers. One that is further behind than
+   * `lowestIndex` is left to get a snapshot.
+   */
   #retainForLagging(tailBase: Index): Index {
     const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * retainedLogRatio);
     const lowestIndex = this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytesMin), bytesMax);

@@ -1,7 +1,10 @@
 /**
  * Remembers recent lease revocations and cluster incidents, so that `leasectl why` can explain why a lease is gone. A
- * revocation is recorded when it is applied, because a proposed expiry may still be dropped. The history is bounded and
- * is lost at a restart.
+ * revocation is recorded when it is applied, because a proposed expiry may still be dropped. The history is lost at a
+ * restart.
+ *
+ * Revocations are kept in a ring buffer, with a typed column for each field. A revocation's *sequence* number counts
+ * from this member's start, and its *position* in the ring is that number modulo `revocationsMax`.
  * Invariants: L16 (accurate records of ended leases).
  */
 import { Float64Column, Int32Column, Uint8Column } from '../../base/collections/columns.ts';
@@ -40,11 +43,11 @@ export type Incident =
   | { readonly type: 'installed'; readonly atMs: number };
 
 export class LeaseHistory {
-  /** `LessorClock.hostMs` at the last turn. */
+  /** The node's time at the last turn. All times here are on this clock, which runs during stalls and freezes. */
   hostMs = 0;
   /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
   monoMs: number | undefined;
-  /** Entries up to here may have been applied long ago, before this process started. */
+  /** The end of the log when the state was loaded. Entries up to it are replayed, so their true times are unknown. */
   #replayedTo: Index | undefined;
   readonly #ids = new RecentIds(revocationsMax);
   readonly #causes = new Uint8Column();
@@ -131,6 +134,7 @@ export class LeaseHistory {
   /** Returns the sequence number of the latest revocation of this id, or -1. */
   findSequence(id: LeaseId): number {
     const position = this.#ids.indexOf(id);
+    // Of the sequence numbers with this position, take the highest that has been used.
     return position < 0 ? -1 : this.count - 1 - ((this.count - 1 - position) % revocationsMax);
   }
 

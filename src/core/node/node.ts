@@ -190,6 +190,7 @@ export class Node {
     const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
+    // A large message from a peer is decoded over several turns.
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
     if (this.#applier.busy) this.#turnDuringLongCommand(nowMs);
     else this.#turnBetweenEntries(nowMs);
@@ -247,6 +248,7 @@ export class Node {
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
       this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
+      // A term may have to begin with a `skip` command, which raises the revision. Nothing is proposed until it has.
       if (this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting)) {
         this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
       }

@@ -1,6 +1,12 @@
 /**
- * Batches the waiting requests once per turn. The leader packs commands into log entries and proposes them. A follower
- * forwards commands and lease queries to the leader.
+ * Sends the waiting requests on, once per turn. A follower forwards its clients' commands and lease queries to the
+ * leader. The leader packs commands into log entries and proposes them, from three sources in this order:
+ *
+ * 1. Its own, such as the expiry of leases (`LeaderTasks`).
+ * 2. Those that followers have forwarded (`forwards`).
+ * 3. Those of its own clients (`Proposals`).
+ *
+ * A command that is not proposed in this turn stays in its queue. A membership change is passed to `MembershipChanges`.
  * Invariants: L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 
@@ -25,13 +31,15 @@ import type { Proposal, Proposals } from './requests/proposals.ts';
 /** The limit per turn, separately for forwarded and local commands, because each byte is copied several times. */
 const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
 /**
- * The primary proposes no client command while more committed entries than this wait to be applied. The clients of
- * faster followers would otherwise extend that backlog without limit, and every expiry waits for it (L4).
+ * A follower that applies faster than the leader answers its clients sooner, and they send more. The leader's backlog
+ * of committed entries would grow without limit, and every expiry waits behind it (L4). So above this many entries, the
+ * leader proposes no client's command.
  */
 const applyBacklogEntriesMax = 4;
 /**
- * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions,
- * affect how the leader treats the client's next request (docs/internals/follower-commit.md).
+ * A follower can commit an entry, and answer its client, before the leader knows (docs/internals/follower-commit.md).
+ * That is allowed for these commands. Others, such as a change to an alarm or a permission, affect how the leader
+ * treats the client's next request, so the leader must commit them first.
  */
 const followerCommitTypes: ReadonlySet<Command['type']> = new Set([
   'put',
@@ -84,15 +92,15 @@ export class Proposer {
   };
 
   /**
-   * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter
-   * the log only here, so none gets ahead of an expiry that fell due during a long command, or takes the room that a
-   * refused one needs (L4).
+   * Proposes the waiting commands. Clients' commands enter the log only here, and only after all of the leader's own.
+   * So none can get ahead of an expiry that is due, or take the room in Raft that an expiry is waiting for (L4).
    */
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;
     if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
     if (leaderTasks.awaitsCompaction) return;
     const { forwards, waiting } = this;
+    // `GroupCommit` may wait a moment for further commands, so that they share an entry and its sync.
     if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
       forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
       this.#proposals.markSent(this.#proposeAll(this.#proposals.unsent(), leaderTasks), leaderTerm);
@@ -100,7 +108,8 @@ export class Proposer {
   }
 
   /**
-   * Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19).
+   * While a long command is being applied, this replaces `propose` and `forward`. It sends only what renewals wait for:
+   * on a follower the queries, and on the leader the commands that clear checkpoints (L19).
    */
   submitForRenewals(leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);
@@ -181,8 +190,8 @@ export class Proposer {
   }
 
   /**
-   * Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older release
-   * may not decode.
+   * Returns as many items from `start` on as fit in one entry or message, and at least one. Callers check only the
+   * first item for whether every member can decode it, so an item that needs that check begins a new batch.
    */
   #nextBatch<T extends OutgoingCommand>(items: readonly T[], start: number, bytesMax: number): readonly T[] {
     let bytes = 0;

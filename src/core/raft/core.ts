@@ -1,6 +1,13 @@
 /**
- * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages,
- * stepping down, appending entries and tracking the WAL write in flight.
+ * The state of one Raft member (`raft` in etcd-io/raft), and the operations that all roles share. The rules are
+ * functions over it in the other files of this folder, and `raft.ts` is the interface.
+ *
+ * A member that restarts must not contradict what it has sent. So its term, its vote (together the *hard state*) and
+ * its entries are on disk before any message that depends on them leaves:
+ *
+ * 1. A rule changes the state in memory, and `send` queues a message with what must be durable first.
+ * 2. `takeWrite` gives the node the changes for the WAL. Only one write is in flight, and `finishWrite` ends it.
+ * 3. `takeMessages` releases the messages whose conditions are met.
  * Invariants: R1 (one leader per term), R6 (persist before sending), R7 (committed entries are durable).
  */
 import { assert } from '../../base/assert.ts';
@@ -52,8 +59,9 @@ export interface Leadership {
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
   /**
-   * Followers may not commit by themselves until the leader has committed this entry (`follower-commit.ts`). It is the
-   * first of its term, a configuration, or one of which the node must learn before any client does.
+   * A follower can normally commit an entry before the leader does (`follower-commit.ts`), but not until the leader has
+   * committed this one. It is the first entry of the term, a configuration, or a command that the leader must know to
+   * be committed before any client does.
    */
   leaderCommitIndex: Index;
   /** The highest index announced as durable, up to which a follower may have committed (`follower-commit.ts`). */
@@ -79,7 +87,10 @@ export interface Leadership {
   pendingRequests: Map<MemberId, ReadIndexRequest>;
 }
 
-/** The ReadIndex requests of this member, each identified by an increasing number, its ticket. */
+/**
+ * This member's requests for a round, in which a quorum confirms the leader (`read-index.ts`). Each request gets the
+ * next number, its *ticket*. Confirming a ticket confirms all lower ones, so only the highest of each stage is kept.
+ */
 export class ReadTickets {
   /** The last ticket issued in this boot. */
   last = 0;
@@ -91,8 +102,8 @@ export class ReadTickets {
   /** A leader change has invalidated tickets, and no `Ready` has reported that yet. */
   lost = false;
   /**
-   * The number of the last request sent. Each retry gets a new one, so any from `firstContext` to `context` means the
-   * request in flight.
+   * A follower asks the leader for the round, and numbers these messages. Each retry gets a new number, so a reply with
+   * any from `firstContext` to `context` answers the request in flight.
    */
   context = 0;
   firstContext = 0;
@@ -148,7 +159,7 @@ export class Core {
   installing: PendingInstall | undefined = undefined;
   /** Set once our history has diverged. Invariant: it then takes no part in Raft, and its log is fixed (R17). */
   isHalted = false;
-  /** The last term whose election a leadership transfer started. It is only for the log. */
+  /** The last term whose election a leadership transfer started. It is used only in log messages. */
   transferTerm = 0;
   /** The members that get heartbeats, but no entries or snapshots, whenever this member leads. */
   pausedFollowers: readonly MemberId[] = [];
@@ -166,10 +177,7 @@ export class Core {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /**
-   * A member that restarts must not contradict what it has sent, so a message waits until the term and vote behind it
-   * are on disk (R6). These count the changes of that pair: all, those in a write, and those that are synced.
-   */
+  /** These count the changes of term and vote: all of them, those given to the WAL, and those that are synced. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;

@@ -105,7 +105,7 @@ export function tickLeader(core: Core, leadership: Leadership): void {
   tickTransfer(core, leadership);
   if (++leadership.heartbeatElapsed < core.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;
-  // The heartbeats retry the round in flight, under a new number.
+  // The heartbeats also repeat the round in flight (`read-index.ts`), under a new number.
   if (leadership.round !== undefined) leadership.newestRound++;
   for (const [member, progress] of leadership.followers) {
     sendHeartbeat(core, leadership, member, progress);
@@ -131,6 +131,7 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
     return;
   }
   const advanced = progress.maybeUpdate(message.match);
+  // The reply is not outdated, and the entries after it are still in the log, so pipelining can begin.
   const logsMatch = message.match === progress.match && message.match >= core.log.base.index;
   if (progress.state !== 'replicate' && logsMatch) {
     if (progress.state === 'snapshot') progress.clearSnapshotRequest();
@@ -184,7 +185,10 @@ export function takeSnapshotsWanted(core: Core, leadership: Leadership): MemberI
   return wanted;
 }
 
-/** Records that a snapshot at `index` was sent, or that sending it failed. */
+/**
+ * Records that a snapshot at `index` was sent, or that sending it failed. If the follower still needs it, a pause
+ * follows: a long one in which to install it, or a short one before the retry.
+ */
 export function reportSnapshot(core: Core, to: MemberId, index: Index, ok: boolean): void {
   const progress = core.leadership?.followers.get(to);
   if (progress === undefined || progress.stream !== 'inFlight') return;
@@ -223,6 +227,7 @@ export function broadcastAppend(core: Core, leadership: Leadership): void {
     if (progress.sentRound < (leadership.round?.number ?? 0)) sendHeartbeat(core, leadership, member, progress);
     if (!core.pausedFollowers.includes(member)) maybeSendAppend(core, leadership, member, progress);
     if (progress.state !== 'replicate') continue;
+    // Tell the follower at once what it may commit, or its clients would wait for the next append or heartbeat.
     maybeAnnounceDurable(core, leadership, member, progress);
     if (Math.min(core.commit, progress.match) > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
   }

@@ -109,6 +109,7 @@ export class RaftLog {
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
     const lowest = Math.max(0, this.#entries.length - entriesMax);
     let bytes = 0;
+    // If the whole log is within `bytesMax`, only the count limits the tail, and the loop is skipped.
     for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {
       bytes += (this.#entries[i - 1] as Entry).payload.length;
       if (bytes > bytesMax) return this.#base.index + i;
@@ -158,7 +159,7 @@ export class RaftLog {
     this.#base = to;
   }
 
-  /** Starts the log at an installed snapshot's `base`. Later entries stay if it held (`base.index`, `base.term`). */
+  /** Starts the log at an installed snapshot's `base`. Later entries stay only if the log has that very entry. */
   restore(base: LogBase): void {
     const kept = this.term(base.index) === base.term ? this.#entries.slice(base.index - this.#base.index) : [];
     this.#base = base;

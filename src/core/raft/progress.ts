@@ -6,6 +6,9 @@
  * - `replicate`: appends are pipelined, up to a window.
  * - `snapshot`: the follower needs entries that have been compacted.
  *
+ * Sending a snapshot has its own stages, in `stream`, because a follower whose log matches can need one too: it may
+ * have lost its applied state (`needsSnapshot`).
+ *
  * Invariants: R9 (replication never regresses).
  */
 import { assert } from '../../base/assert.ts';

@@ -116,7 +116,10 @@ export class Raft {
   get commit(): Index {
     return this.#core.commit;
   }
-  /** The commit index that this member expects once its own log is durable, without a further message. */
+  /**
+   * The commit index that this member will reach without a further message, once its own log is durable. A follower
+   * commits what is on both its own disk and the leader's (`follower-commit.ts`).
+   */
   get expectedCommit(): Index {
     const { commit, leaderDurable, log } = this.#core;
     return Math.max(commit, Math.min(leaderDurable, log.lastIndex));
@@ -328,7 +331,7 @@ export class Raft {
     return progress !== undefined && (progress.state === 'snapshot' || progress.silentTicks > this.#core.electionTicks);
   }
 
-  /** Sets `Core.pausedFollowers`. */
+  /** Sets the members that get only heartbeats while this member leads, because they have no space for entries. */
   pauseReplication(members: readonly MemberId[]): void {
     this.#core.pausedFollowers = members;
   }

@@ -49,6 +49,7 @@ export interface StateParts {
   readonly openReads: ReadonlySet<OpenRead<unknown>>;
 }
 
+/** Applies the commands of one entry, whose term is `term`. `observer` is told of each change to a lease. */
 export function* applyCommands(
   parts: StateParts,
   commands: readonly OriginatedCommand[],
@@ -69,12 +70,17 @@ export function* applyCommands(
     const result = parts.authorizer.enabled
       ? applyWithAuth(parts, proposal, term, observer)
       : dispatch(parts, proposal.command, term, observer);
+    // A command returns either its result, which has a `type`, or the steps that compute it.
     const outcome = finishCommand(parts, 'type' in result ? result : yield* result, observer);
     applied.push({ origin: proposal.origin, command: proposal.command, outcome });
   }
   return applied;
 }
 
+/**
+ * Applies one command. Some of the newer ones first raise the state's data format (`base/data-format.ts`). In a `done`
+ * result, `touched` counts what has changed.
+ */
 function dispatch(
   { lessor, kv, members, alarms, users, scalars, openReads }: StateParts,
   command: Command,
@@ -101,6 +107,8 @@ function dispatch(
       // No lease may expire during a freeze, but the leader may have proposed this command before it applied the
       // freeze.
       if (isFrozen(scalars)) return { type: 'done', touched: 0 };
+      // This and the next two commands rest on one leader's deadlines. In another term, a later leader may have
+      // acknowledged a renewal since (L13).
       return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');
     case 'checkpoint':
       return command.term === term ? applyCheckpoint(lessor, command, observer) : rejectWith('wrongTerm');
@@ -121,6 +129,7 @@ function dispatch(
       raiseFormat(scalars, skipDataFormat);
       return applySkip(kv, scalars, command);
     case 'recover':
+      // This only notes the loss of history. The next leader then proposes `skip` and `beginWait`.
       scalars.set('recovery', recoveries.toClock);
       scalars.set('origin', 0);
       return { type: 'done', touched: 1 };

@@ -1,8 +1,10 @@
 /**
- * Schedules checkpoints, which write the remaining TTL of leases to the log so that a leader failure does not restart
- * the TTL of an unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed.
- * 10,000 unrenewed one-minute leases cost 0.9 MB of log and 0.25 s of CPU.
+ * Decides when to propose checkpoints. Only the leader knows a lease's deadline, so its successor would give each lease
+ * a full TTL again, and a dead holder's lease could outlive many leaders. A *checkpoint* therefore writes the remaining
+ * TTL to the log. Safety does not depend on it.
  *
+ * A lease gets its first checkpoint after half of its TTL without a renewal, so one that is renewed on time never gets
+ * any. 10,000 unrenewed one-minute leases cost 0.9 MB of log and 0.25 s of CPU.
  * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled,
  * exactly once).
  */
@@ -31,7 +33,7 @@ export function firstCheckpointDelayMs(grantedMs: number): number {
   return grantedMs / 2;
 }
 
-/** The checkpoint schedule of one term. */
+/** The times of the leases' next checkpoints, for one term. */
 export class CheckpointScheduler {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
@@ -74,8 +76,9 @@ export class CheckpointScheduler {
   }
 
   /**
-   * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the
-   * TTL. Otherwise the last renewal is unknown, and the checkpoint is due within one checkpoint interval.
+   * Schedules a lease under a new leader. If the previous leader has transferred its `deadlineMs`, the first checkpoint
+   * is due when half of the TTL is left, as usual. If not, the last renewal is unknown, so one is due soon. The same
+   * holds for a lease that has a checkpoint already.
    */
   onPromoted(slot: number, leaseMs: LeaseTime, deadlineMs: LeaseTime | undefined): void {
     const grantedMs = this.#table.grantedMsAt(slot);
@@ -85,7 +88,10 @@ export class CheckpointScheduler {
     this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -remainingMs)) : soonMs);
   }
 
-  /** Repeats all checkpoints for `Primary.repeatCheckpoints`. Each `decide` handles a batch of slots. */
+  /**
+   * Makes every lease with a checkpoint due for another, for a member that has restarted and so has forgotten how old
+   * they are. Each `decide` handles a batch of slots.
+   */
   repeatAll(dueMs: DueTime): void {
     this.#repeatFrom = 0;
     this.#repeatTo = this.#table.slotCount;
@@ -117,6 +123,7 @@ export class CheckpointScheduler {
       const grantedMs = this.#table.grantedMsAt(slot);
       this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));
       const deadlineMs = this.#expiry.deadlineMsOf(slot);
+      // Skip a lease that will expire soon anyway, or for which another command is on its way.
       if (deadlineMs <= dueMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
       const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, grantedMs);
       // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between

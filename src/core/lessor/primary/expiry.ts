@@ -1,6 +1,10 @@
 /**
- * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands.
- * Deadlines are created at a promotion or grant, only ever extended, and discarded at demotion (L3).
+ * The expiry loop: keeps the leases' deadlines, and turns those that have passed into `expire` commands. Deadlines are
+ * created at a promotion or grant, only ever extended, and discarded at demotion (L3).
+ *
+ * They are in a `TimingWheel`, by the lease's slot. Its `advance` moves the slots whose time has come to a list of due
+ * slots, and `take` removes one from the wheel. A taken slot keeps its deadline, so that it can be put back if its
+ * lease does not expire after all: because the command was dropped, or another command or a renewal was pending.
  * Invariants: L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease), L14 (deadline
  * order, bounded batches).
  */
@@ -15,7 +19,10 @@ import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 import { type DueTime, type LeaseTime, laterOf } from './time.ts';
 
-/** A renewed lease keeps its place in the wheel. If `nextDueMs` skips too many, its result may be this late. */
+/**
+ * A renewal leaves a lease at its old place in the wheel, so `nextDueMs` has to skip such leases. If they are too many,
+ * it gives up, and its result may be this late.
+ */
 const lateMsMax = 20;
 /**
  * The limit on commands in flight lets clients' writes proceed during a mass expiry. It doubles at this interval for as

@@ -1,8 +1,14 @@
 /**
- * Queues the primary's *queries*: renewals and time-to-live requests. A query waits for a round, unless its follower
- * has confirmed the leader by forwarding it. `Primary` may then *defer* it until its read index is applied, or *block*
- * it while a command for its lease is pending. A waiting query delays no other lease, and the confirmed renewals of one
- * lease keep their order.
+ * Queues the primary's *queries*: renewals and time-to-live requests. A query passes through these lists:
+ *
+ * 1. `#unconfirmed`, until a round has confirmed that this member still leads. The round also gives it a *read index*,
+ *    up to which the log may have been committed. A query from a follower may arrive with one, and skips this list.
+ * 2. `#queue`, until `takeReady` passes it to `Primary`, which usually responds at once.
+ * 3. Otherwise `Primary` puts it back. It *defers* the query until its read index is applied, for example because the
+ *    lease is unknown and its grant may be among those entries. Or it *blocks* the query while a command for its lease
+ *    is pending. Either way, a later `takeReady` returns it again.
+ *
+ * A waiting query delays no other lease, and the confirmed renewals of one lease keep their order.
  * Invariants: L14 (expiry in bounded batches).
  */
 
@@ -18,7 +24,9 @@ export interface ReceivedQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** Issued after the query arrived. It is never lower than that of an earlier query. */
+  /**
+   * Identifies the round that will confirm it, which begins after its arrival. Later queries never have a lower one.
+   */
   ticket: number;
   /** When it reached the primary. A renewed TTL counts from this time. */
   receiptMs: LeaseTime;
@@ -36,8 +44,8 @@ export function isCaughtUp({ readIndex }: ReceivedQuery<unknown>, applied: Index
 }
 
 /**
- * A read index may stay uncommitted while queries keep arriving. This is more than the clients of three members can
- * have waiting.
+ * A read index may stay uncommitted while queries keep arriving, so the deferred ones need a limit. This one is more
+ * than the clients of three members can have waiting.
  */
 const deferredMax = 4 * waitingRequestsMax;
 
@@ -144,7 +152,10 @@ export class QueryQueue<Key> {
     if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
   }
 
-  /** Resumes the renewals waiting for this grant, as a long command may lie between it and their read index (L19). */
+  /**
+   * Resumes the renewals that were deferred because this lease was unknown. They need not wait for the rest of their
+   * read index, before which a long command may lie (L19).
+   */
   onGranted(id: LeaseId): void {
     if (this.hasDeferredRenewal(id)) this.#granted.add(id);
   }

@@ -1,12 +1,16 @@
 /**
- * Detects and repairs a state that has diverged from the other members'. Each member reports its digest to the leader,
- * where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own
- * report. If it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates
- * its backend and waits for a snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must
- * disarm.
+ * Detects a member whose state differs from the others', and stops it from serving. There are three ways to find one:
  *
- * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid,
- * and may be the only copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
+ * - The leader collects each member's *digest*, a hash of its state, and `DigestComparison` compares them. It notifies
+ *   a member that differs from the majority, and raises its CORRUPT alarm, which an operator must disarm.
+ * - Each member rehashes its own memory now and then (`#checkMemory`), because a flipped bit changes no digest.
+ * - Raft finds that the leader's log contradicts entries that this member has committed.
+ *
+ * In the first two cases the state is wrong, and the member is *suspended*: it stops serving and leading, invalidates
+ * its backend, and waits for a snapshot, after which it serves again.
+ *
+ * In the third, the *history* has diverged, and the member *halts* for good. Its state is valid, and may be the only
+ * copy of acknowledged writes, so it is kept. No alarm enters the log, so the other members keep serving.
  * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
 
@@ -41,8 +45,9 @@ export class CorruptionChecker {
   readonly #comparison: DigestComparison;
   /** The leader's request for this member's digest, until its index is applied. */
   #request: Omit<DigestRequest, 'type' | 'to'> | undefined;
+  /** The digest that this member reported last. A notice of a mismatch counts only if it is about this one. */
   #lastReport: (DigestReport & { readonly term: Term }) | undefined;
-  /** Our own digest as leader, not yet compared. */
+  /** The leader's own digest, which it sends to nobody. The next tick adds it to the comparison. */
   #ownReport: DigestReport | undefined;
   #suspendReason: SuspendReason | undefined;
   readonly #memoryCheck: MemoryCheckScheduler;
@@ -72,6 +77,9 @@ export class CorruptionChecker {
     return this.#suspendReason;
   }
 
+  /**
+   * Does the periodic work. On the leader, that includes asking all members for their digests when a comparison is due.
+   */
   tick(machine: StateMachine, nowMs: ActiveTime): void {
     if (this.#ownReport !== undefined) this.#handleMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
     this.#ownReport = undefined;
@@ -158,6 +166,7 @@ export class CorruptionChecker {
     this.#clients.resume();
   }
 
+  /** Answers the leader's request once exactly the requested entry is applied. */
   #maybeReportDigest(machine: StateMachine): void {
     const { appliedIndex: index, appliedTerm: entryTerm } = machine;
     const request = this.#request;
@@ -172,7 +181,10 @@ export class CorruptionChecker {
     else this.#ports.peers.send(to, { type: 'digestResponse', from: this.#raft.id, to, term, ...report });
   }
 
-  /** Handles the leader's notice that our digest differs, if we did send a different one for that index and term. */
+  /**
+   * Handles the leader's notice that our digest differs. If it is `agreed`, a majority has the other digest, so our
+   * state is wrong. Otherwise either side may be right, and only a check of our memory can tell more.
+   */
   #verifyOwnMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
     const report = this.#lastReport;
     if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
@@ -195,12 +207,13 @@ export class CorruptionChecker {
   }
 
   /**
-   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a
-   * comparison. A failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
+   * Continues the check of this member's memory. A failure proves a local fault without a comparison, and raises no
+   * alarm. The state is then discarded, but only once another member can replace it.
    */
   #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
     if (!this.#isMemoryCorrupt) {
-      if (this.#memoryCheck.step(machine, nowMs)) return;
+      const hasFoundNoFault = this.#memoryCheck.step(machine, nowMs);
+      if (hasFoundNoFault) return;
       this.#isMemoryCorrupt = true;
       if (!this.#raft.peerHasState) this.#ports.report({ type: 'memoryCorrupt', stateDiscarded: false });
     }
@@ -226,8 +239,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Stops retrying the alarms that are raised. This runs after every entry. Otherwise we could miss an alarm that the
-   * next entry disarms, and raise it again.
+   * Stops retrying the alarms that are raised. This runs after every entry, because the next entry may disarm one. We
+   * would then never see that it was raised, and raise it again.
    */
   #pruneRaisedAlarms(machine: StateMachine): void {
     if (this.#alarms.size === 0) return;

@@ -1,10 +1,13 @@
 /**
- * Compares the members' digests on the leader (D6). The leader periodically picks an index, and every member reports
- * its digest there. A member is corrupt if its digest differs from that of a majority of the voters. If no digest has a
- * majority, the dispute is reported and the comparison is repeated. `CorruptionChecker` acts on the results.
+ * Compares the members' *digests*, the hashes of their states, on the leader. Every few seconds the leader picks an
+ * index, and each member reports its digest at that index. Members that applied the same entries have the same digest,
+ * so any difference is a fault. `CorruptionChecker` sends the messages, and acts on the two possible findings:
  *
- * There are no false positives: all reports of a comparison are for the same index and entry term under one leader, and
- * members that applied the same entries have the same digest (D1).
+ * - A *mismatch*: a majority of the voters has one digest, and a member has another. That member is corrupt.
+ * - A *dispute*: the digests differ and none has a majority, for example because one of three members is down.
+ *
+ * The leader itself may be the corrupt member, and its snapshots would then spread its state to a majority. So this
+ * class also tracks whether the leader's own digest is confirmed (`maySendSnapshot`).
  * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  */
 
@@ -15,8 +18,8 @@ import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 
 /**
- * The time from the start of a comparison until a dispute is reported, or until one with a mismatch is repeated in case
- * its notification was lost.
+ * A comparison without a majority becomes a dispute after this time. One that found a mismatch is repeated after it, in
+ * case the notice to the corrupt member was lost.
  */
 export const compareRetryMs = 2_000;
 
@@ -57,7 +60,10 @@ interface TermState {
   readonly sinceMs: ActiveTime;
   /** Start of the last comparison; undefined before the first. */
   lastStartMs: ActiveTime | undefined;
-  /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, else `open`. */
+  /**
+   * Whether the leader's own digest is `agreed` by a majority, `contradicted` by a member without that, or still
+   * `open`.
+   */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
   readonly dissenters: Set<MemberId>;
@@ -91,7 +97,7 @@ export class DigestComparison {
       return undefined;
     }
     termState.lastStartMs = nowMs;
-    // The dissenting member no longer reports, so it has discarded its state or is down.
+    // If the whole last comparison had no differing digest, the dissenters have discarded their states or are down.
     if (this.#current !== undefined && isUnanimous(this.#current) && termState.ownStatus === 'contradicted') {
       termState.ownStatus = 'open';
     }
@@ -135,10 +141,11 @@ export class DigestComparison {
   }
 
   /**
-   * Whether a snapshot can be sent without risking that a corrupt state spreads to a majority. That requires that a
-   * majority has our digest, or that we have led for `unverifiedSnapshotDelayMs`. The timeout is needed because a
-   * majority may never report: release 0.1 sends no digests, and neither does a member that waits for a snapshot. While
-   * our digest is contradicted, the timeout counts only if no competing state is left.
+   * Whether the leader's state is trusted enough to be sent as a snapshot. Normally a majority must have its digest.
+   *
+   * But a member that waits for a snapshot reports no digest, so a majority may never report. It is therefore enough to
+   * have led for `unverifiedSnapshotDelayMs` without a contradiction. After one, the leader also waits until no other
+   * state is left that could be the right one.
    */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;
@@ -160,14 +167,18 @@ export class DigestComparison {
     }
   }
 
-  /** Whether all dissenters have discarded their state, and the other followers agree, await a snapshot or are down. */
+  /** Whether no follower is known to have a state that differs from the leader's, or may yet report one. */
   #hasNoCompetingState({ dissenters }: TermState): boolean {
     const digests = this.#current?.digests;
     const own = digests?.get(this.#raft.id);
     if (own === undefined) return false;
     return this.#raft.status().followers.every(({ member, needsSnapshot, stream, isHealthy, isHealthUnknown }) => {
-      if (needsSnapshot || dissenters.has(member)) return needsSnapshot;
-      return digests?.get(member) === own || stream !== 'none' || !(isHealthy || isHealthUnknown);
+      // A follower needs a snapshot once it has lost or discarded its state.
+      if (needsSnapshot) return true;
+      if (dissenters.has(member)) return false;
+      const awaitsSnapshot = stream !== 'none';
+      const isDown = !isHealthy && !isHealthUnknown;
+      return digests?.get(member) === own || awaitsSnapshot || isDown;
     });
   }
 

@@ -1,6 +1,14 @@
 /**
- * The rules by which a newcomer founds a cluster, joins it or waits (docs/internals/enrollment.md). The host works in
- * polls: it sends `inquiry` to each of `urls`, and passes the answers to `decide`.
+ * The rules for a *newcomer*: a process with a cluster file and no usable data (docs/internals/enrollment.md). It
+ * cannot know whether the cluster is new, or runs already and has lost this member's disk. A wrong guess would give two
+ * clusters, so it asks. The host works in *polls*: it sends `inquiry` to each of `urls`, and passes the answers to
+ * `decide`, where the first rule that applies wins:
+ *
+ * 1. A running member lists this newcomer's ID, so it is enrolled.
+ * 2. Another process has its name or address, so it waits.
+ * 3. There is a leader, so it *claims* its name. The leader then lists it in place of the name's *occupant*, if any.
+ * 4. All members are empty, so the *founder*, whose name sorts first, creates the cluster. Each of the others gives it
+ *    a random *founding ID* for the first member list, and later finds that ID there by rule 1.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
  */
@@ -15,14 +23,16 @@ export interface NewcomerOptions {
   readonly url: string;
   /** The peer URLs in the cluster file by name, including its own. */
   readonly listed: ReadonlyMap<string, string>;
-  /** The wall-clock time at which the file's right to found ends. */
+  /**
+   * Empty machines cannot tell a first start from the loss of all disks, so a file may found only until this Unix time.
+   */
   readonly foundUntilMs: number;
-  /** Only the deadline uses the wall clock, which may be corrected at any time. */
+  /** Only `foundUntilMs` is compared with the wall clock, which may be corrected at any time. */
   wallMs(): number;
   monotonicMs(): number;
   /** Whether its directory has data of this cluster, which it cannot use. */
   readonly hasData: boolean;
-  /** As last saved. */
+  /** The last ID that was passed to `saveFoundingId`, possibly before a restart. */
   readonly foundingId: MemberId | undefined;
   /** Returns a random member ID. */
   newId(): MemberId;
@@ -65,15 +75,16 @@ const dialPeriodMs = 2_000;
 
 export class Newcomer {
   readonly options: NewcomerOptions;
+  /** The member ID with which this process claims its name, or founds the cluster. */
   readonly #id: MemberId;
-  /** When it began to listen. */
+  /** When this process began to listen for peers. */
   readonly #startMs: number;
   #foundingId: MemberId | undefined;
-  /** The founder's process to which `#foundingId` was reported. */
+  /** The `#id` of the founder to which `#foundingId` was reported. */
   #askedBy = NO_MEMBER;
-  /** On the founder, while all members are empty: their founding IDs in the last poll. */
+  /** On the founder, while all members are empty: the IDs from the last poll, joined for comparison. */
   #collectedIds: string | undefined;
-  /** When members last dialed it, by their URLs. */
+  /** When running members last dialed this address, by their URLs. */
   readonly #dialedMs = new Map<string, number>();
   #isAdmitted = false;
 
@@ -84,7 +95,11 @@ export class Newcomer {
     this.#foundingId = options.hasData ? undefined : options.foundingId;
   }
 
-  /** They include its own, where another process may be running. A member list may have those of another site. */
+  /**
+   * The addresses to poll: those in the file, and those of the members that dial this one. They include its own, where
+   * another process may be running. The addresses in a member list are not used, because the data may be a copy from
+   * another site.
+   */
   get urls(): readonly string[] {
     return [...new Set([...this.options.listed.values(), ...this.#dialedMs.keys()])];
   }
@@ -100,12 +115,18 @@ export class Newcomer {
     };
   }
 
-  /** A member has dialed this address in search of a peer. If the cluster has grown, the file may lack it. */
+  /**
+   * Records that the member at `url` has dialed this address. If the cluster has grown, the file may not list that
+   * member.
+   */
   onDialed(url: string): void {
     this.#dialedMs.set(url, this.options.monotonicMs());
   }
 
-  /** Whether the file has the right to found, and no existing cluster has this address in its member list. */
+  /**
+   * Whether this newcomer may take part in a founding. If an existing cluster lists this address, its members keep
+   * dialing it. So the newcomer must have listened for `dialPeriodMs` without being dialed.
+   */
   #mayFound(): boolean {
     const { foundUntilMs, wallMs, monotonicMs } = this.options;
     return (
@@ -113,6 +134,7 @@ export class Newcomer {
     );
   }
 
+  /** Answers another newcomer's inquiry. Giving a founding ID is the agreement to found. */
   report(inquiry: Inquiry): Report {
     const { name, hasData } = this.options;
     if (this.#isAdmitted) return { state: 'starting', name, id: this.#id };
@@ -121,7 +143,10 @@ export class Newcomer {
     return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#foundingIdFor(inquiry.id) : undefined };
   }
 
-  /** The ID in an earlier founder's list is given up, so that this member can never start in that cluster. */
+  /**
+   * Each process that asks as the founder gets a new ID. An earlier founder may have put the old ID in a member list.
+   * With that ID forgotten, this member can never start in that cluster, which therefore gets no majority (S13).
+   */
   #foundingIdFor(founder: MemberId): MemberId | undefined {
     if (founder !== this.#askedBy) {
       this.#foundingId = this.options.newId();
@@ -146,7 +171,10 @@ export class Newcomer {
     return decision;
   }
 
-  /** Neither ID has ever run, so any applied list with one will do, however old. */
+  /**
+   * Looks for this newcomer in the member lists: by its founding ID in a cluster's first list, which has no `change`,
+   * and by the ID of its claim in a later one. No member has ever run with either ID, so even an old list will do.
+   */
   #findAdmission(running: readonly RunningMember[]): Admission | undefined {
     for (const { cluster, membership } of running) {
       const memberId = membership.change === undefined ? this.#foundingId : this.#id;
@@ -175,11 +203,16 @@ export class Newcomer {
     const { occupant } = leader.cluster;
     const urls = leader.membership.members.find(({ id }) => id === occupant)?.peerUrls ?? [];
     const isConnected = running.some(({ cluster }) => cluster.occupant === occupant && cluster.isOccupantConnected);
+    // A member that is connected to the occupant proves that it is alive, even if the leader cannot reach it.
     if (isConnected) return { type: 'wait', cause: 'nameInUse', url: urls.join() };
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
-  /** `collectedIds` are those of the previous poll. */
+  /**
+   * Founds the cluster if this newcomer is the founder, and two consecutive polls have returned the same founding IDs.
+   * That shows that at one moment between them, all members were empty and had agreed to this founder and no other
+   * (S13). `collectedIds` are those of the previous poll.
+   */
   #found(answers: Answers, collectedIds: string | undefined): Decision {
     const { name, url, listed, hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');

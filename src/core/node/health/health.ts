@@ -1,12 +1,20 @@
 /**
  * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and
- * slow or hung disks. All members exchange health reports, followers too, so each can tell whether a fault is its own
- * or the leader's (docs/internals/health.md).
+ * slow or hung disks (docs/internals/health.md). All members exchange health reports, followers too, so each can tell
+ * whether a fault is its own or the leader's.
+ *
+ * A member sends its reports at the end of each *interval*, a fifth of an election timeout. Each report echoes the last
+ * one received, which gives the round-trip time. From that, `PeerHealth` grades a peer. With the default timeout:
+ *
+ *     reachable    an echo took under 1 s, within the last second
+ *     timely       an echo took under 333 ms, within the last second
+ *     responsive   a timely echo arrived within the last two intervals
+ *     fast         responsive, and the last echo took under 100 ms
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is
- * cut off fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers
- * replace a leader that does not respond to them. Safety depends on none of them. Invariants: V13 (leases survive one
- * faulty member).
+ * *cut off* fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers
+ * replace a leader that does not respond to them (`LeaderMonitor`). Safety depends on none of these.
+ * Invariants: V13 (leases survive one faulty member).
  */
 
 import type { LessorClock } from '../../lessor/primary/clock.ts';
@@ -49,13 +57,13 @@ export interface Problem {
 /** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
 const hungFollowerTimeouts = 3;
 /**
- * A member whose links work again, but slowly, stays cut off this many election timeouts. Clients must not return to a
- * marginal link.
+ * The *return delay*, in election timeouts. A member whose links work again, but slowly, stays cut off this long, so
+ * that clients do not return to a link that is about to fail again.
  */
 const recoveryTimeouts = 3;
 /**
- * A successor must apply the writes in flight first, so a new leader that is behind by fewer election timeouts than
- * this stays.
+ * How long a new leader may lag in applying before it hands over, in election timeouts. A successor must first apply
+ * the writes in flight too, so a shorter lag is not worth a transfer.
  */
 const behindTimeouts = 1 / 3;
 /** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
@@ -125,7 +133,8 @@ export class Health {
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;
     if (hostMs < this.#intervalEndMs) return;
-    // Ticks are not counted, because a busy host delivers fewer. A pause of any length ends only one interval.
+    // Intervals follow the clock, because a busy host delivers fewer ticks. After a long pause, the missed intervals
+    // are not made up for, because the peers would seem to have been silent in all of them.
     const intervalMs = this.#timeoutMs / reportsPerTimeout;
     this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - this.#latenessMsMax) + intervalMs;
     this.#syncPeers();
@@ -156,12 +165,13 @@ export class Health {
   }
 
   /**
-   * A new leader serves nothing until it has applied the entries of earlier terms. It therefore hands over to a
-   * follower that has applied them already. Elections compare only logs, and a member that has returned under load can
-   * have the log long before it has applied it.
+   * A new leader serves nothing until it has applied the entries of earlier terms. Elections compare only logs, so a
+   * member that has returned under load can win with seconds of entries still to apply. If a follower reports that it
+   * has applied an entry of this term and the leader has not, the leader therefore hands over to that follower.
    */
   #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
     const raft = this.#raft;
+    // A follower that is short of space would give up leadership again.
     if (space?.shortage !== undefined) return;
     if (appliedTerm !== raft.term || this.#state().appliedTerm === raft.term || raft.leadTransferee !== NO_MEMBER) {
       return;
@@ -256,8 +266,9 @@ export class Health {
   }
 
   /**
-   * Whether the link to the leader is fast. The links to a majority decide if no other member leads, and if the leader
-   * is slow to reach a majority: the clients would then find no better member.
+   * Whether this member may serve again without the return delay. That normally requires a fast link to the leader. The
+   * links to a majority decide instead if this member knows no other leader, or if the leader is itself slow to reach a
+   * majority, because clients would then find no better member.
    */
   #hasFastLinks(): boolean {
     const leader = this.#peers.get(this.#raft.leader);
@@ -266,14 +277,19 @@ export class Health {
     return hasQuorum(this.#raft.configuration, (voter) => this.#peers.get(voter)?.isFast ?? true);
   }
 
-  /** Whether this member reaches neither its leader nor a majority, or cannot reach a leader that serves others. */
+  /**
+   * Whether the network keeps this member from serving. It is not among `#peers`, and so counts as reachable itself.
+   */
   #isPartitioned(): boolean {
     const { id, leader, configuration } = this.#raft;
     const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
     if (this.#peers.size === 0) return false;
+    // One renewal can take five round trips, so for a leader a majority must be timely, not only reachable.
     if (leader === id) return !hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isTimely ?? true);
     if (leader !== NO_MEMBER && isReachable(leader)) return false;
     if (!hasQuorum(configuration, isReachable)) return true;
+    // This member reaches a majority, but no leader. If the others have none either, an election will help. If a peer
+    // reports a leader that this member cannot reach, there will be no election, and its clients must go elsewhere.
     return [...this.#peers.values()].some(
       (peer) => peer.isResponsive && !isReachable(peer.report?.leader ?? NO_MEMBER),
     );
@@ -294,6 +310,7 @@ export class Health {
       from: id,
       to,
       term,
+      // A leader that does not respond is not reported. From that, the followers learn that they agree to replace it.
       leader: this.#peers.get(leader)?.isResponsive === false ? NO_MEMBER : leader,
       sentMs: Math.round(hostMs),
       ...peer.echo(hostMs),

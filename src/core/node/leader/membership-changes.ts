@@ -1,13 +1,15 @@
 /**
- * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each
- * against the latest membership, and proposes one configuration entry at a time. A member added as a voter starts as a
- * learner. The leader promotes it once it has caught up, and transfers leadership before its own removal. On every
- * member, this also keeps the transport's peer list current.
+ * Handles membership changes. A request reaches the leader as a command, but enters the log as a configuration entry
+ * with the whole new member list. Raft allows one such entry at a time, so the leader queues the requests, and
+ * validates each against the *latest* membership in its log, which may be newer than the *applied* one.
+ *
+ * A member that is added as a voter starts as a learner, and the leader promotes it once it has caught up. The leader
+ * never removes itself, but transfers leadership, and the request is then sent to its successor.
+ *
+ * Two related tasks also depend on the member list. Every member passes it to the transport (`#updatePeers`). And
+ * during an upgrade, a command of any kind that some member's release cannot decode is rejected with `oldMember`.
  * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared before use),
  * V12 (membership changes eventually take effect).
- *
- * It also rejects commands that need a newer data format than some member's release supports, with the reason
- * `oldMember`.
  */
 import { membershipDataFormat, oldestDataFormat } from '../../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
@@ -85,7 +87,10 @@ export class MembershipChanges {
     this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
   }
 
-  /** Proposes a newcomer's claim, or returns why not. It is not queued, because its evidence would become outdated. */
+  /**
+   * Proposes that a newcomer takes the place with its name (`claim.ts`), or returns why not. A claim is not queued,
+   * because it rests on the newcomer's finding that the old member is gone, which would become outdated.
+   */
   claim(claim: Claim, listedUrl: string | undefined, machine: StateMachine): ClaimRefusal | undefined {
     const status = this.#raft.status();
     const latest = status.membership ?? this.#applied;
@@ -148,6 +153,10 @@ export class MembershipChanges {
     }
   }
 
+  /**
+   * Drops the requests that are outdated, too many or unauthorized. Then proposes a learner's promotion, or else a
+   * request.
+   */
   #processQueue(machine: StateMachine): void {
     const { authorizer } = machine;
     if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
@@ -177,10 +186,11 @@ export class MembershipChanges {
       const changed = applyConfChange(latest, change, context, origin);
       const format = typeof changed === 'string' ? membershipDataFormat : dataFormatOfMembership(changed);
       const next = latest.members.some(({ id }) => this.#lacksFormat(id, format)) ? 'oldMember' : changed;
-      // A new leader does not yet know which followers are healthy.
+      // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
       if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
       if (typeof next === 'string') this.#reject(request, next);
       else if (change.action === 'remove' && change.member === this.#raft.id) {
+        // The leader is to be removed. If it still leads after one attempt to hand over, the request fails.
         if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
           request.transferAttempted = true;
           return;
@@ -219,6 +229,7 @@ export class MembershipChanges {
     };
   }
 
+  /** Whether the member's release is known not to support the data format. */
   #lacksFormat(member: MemberId, format: number): boolean {
     return (this.#peers.supportedFormat?.(member) ?? format) < format;
   }

@@ -1,7 +1,9 @@
 /**
- * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no
- * replicated state, so they are safely resent after a change of leader or term, and a renewed TTL then starts when the
- * resent query arrives.
+ * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. A query is *unsent*
+ * until `takeUnsent` hands it to the leader, which may be this member. It is then *sent* until it completes or fails.
+ *
+ * A sent query becomes unsent again if the leader changes, if its receiver does not lead, or if no response arrives.
+ * That is safe, because a query changes no replicated state. A renewed TTL then starts when the second copy arrives.
  * Invariants: V3 (every call ends).
  */
 
@@ -26,6 +28,7 @@ interface PendingQuery extends LeaseQuery {
   sentTerm: Term;
   /** When the query was last queued or sent. The waits for a leader and for a response count from this time. */
   sinceMs: ActiveTime;
+  /** Set once its client has a response. A query may then still be in `#unsent`, from which it is removed later. */
   isDone: boolean;
 }
 

@@ -118,8 +118,8 @@ export class Proposals {
   }
 
   /**
-   * Fails commands that the leader of `term` rejected. They are not retried, because a duplicate of the rejection could
-   * then fail a command that was proposed (K3).
+   * Fails commands that the leader of `term` did not propose. They are not sent again. If the second copy were proposed
+   * and the rejection then arrived twice, the client would be told that an applied command had failed (K3).
    */
   reject(seqs: readonly number[], term: Term, reason: ForwardRejection['reason']): void {
     for (const seq of seqs) {
@@ -150,11 +150,12 @@ export class Proposals {
     this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
-  /** Fails all sent commands with an unknown outcome, because the snapshot may include them. */
+  /** A snapshot replaces entries that this member never applies, so the outcome of every sent command is unknown. */
   onSnapshotInstalled(): void {
     for (const proposal of this.#waiting.values()) if (proposal.sentTerm !== UNSENT) this.#fail(proposal, 'unknown');
   }
 
+  /** Extends the timeouts by the time for which a long command has blocked all others. */
   extendDeadlines(ms: number): void {
     for (const proposal of this.#waiting.values()) {
       proposal.deadlineMs = addMs(proposal.deadlineMs, ms);

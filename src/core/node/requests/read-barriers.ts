@@ -1,7 +1,11 @@
 /**
- * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a
- * quorum has confirmed a round of heartbeats that began after the request, *and* this member has applied the round's
- * read index (see `ReadState`).
+ * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). Such a read must see every
+ * write that was acknowledged before it began, so it first waits at a *barrier*, in three stages:
+ *
+ * 1. Queued. The node asks Raft for one round of heartbeats for all queued barriers, and gets a ticket for it.
+ * 2. In flight, until a quorum has confirmed the leader in that round. The round yields a *read index*, up to which the
+ *    log may have been committed by then.
+ * 3. Confirmed, until this member has applied the read index. The barrier is then reached.
  * Invariants: R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 
@@ -54,7 +58,10 @@ export class ReadBarriers {
     this.#queued.push({ reply, deadlineMs: addMs(nowMs, timeoutMs), queuedAtMs: nowMs });
   }
 
-  /** Adds a barrier that needs no round. It is not refused at the limit, because it times out at the next heartbeat. */
+  /**
+   * Adds a barrier that only waits for `index` to be applied, without a round. Its timeout is a few milliseconds, so it
+   * ends by the next Raft tick, and the limit on waiting requests need not apply.
+   */
   waitForIndex(
     index: Index,
     term: Term,
@@ -78,6 +85,7 @@ export class ReadBarriers {
     this.#queued = [];
   }
 
+  /** Gives the read index to the barriers with tickets up to `upTo`. */
   confirmRound({ upTo, index, term }: ReadState): void {
     let count = 0;
     while (count < this.#inFlight.length && (this.#inFlight[count] as TicketedBarriers).ticket <= upTo) count++;
@@ -94,7 +102,11 @@ export class ReadBarriers {
     this.#inFlight = [];
   }
 
-  /** An entry of a later term follows everything committed before it, even if the log ends before a read index. */
+  /**
+   * Completes the barriers whose read index is applied. A new leader's log can end before an earlier read index, which
+   * might then not be reached for long. But an entry of a later term follows all that was committed before, so it
+   * suffices too.
+   */
   appliedTo(index: Index, term: Term): void {
     if (this.#confirmed.length === 0) return;
     const isReached = (group: ConfirmedBarriers): boolean => group.index <= index || group.term < term;
@@ -104,6 +116,7 @@ export class ReadBarriers {
     for (const group of reached) for (const barrier of group.barriers) this.#complete(barrier, { type: 'reached' });
   }
 
+  /** Extends the timeouts by the time for which a long command has blocked all reads. */
   extendDeadlines(ms: number): void {
     for (const barrier of this.#all()) {
       barrier.deadlineMs = addMs(barrier.deadlineMs, ms);
@@ -111,6 +124,7 @@ export class ReadBarriers {
     }
   }
 
+  /** Fails the barriers that have timed out, or have waited for a leader for an election timeout. */
   expire(nowMs: ActiveTime, hasLeader: boolean): void {
     const timeout: FailureCheck = ({ deadlineMs }) => (nowMs < deadlineMs ? undefined : 'timedOut');
     this.#queued = this.#failSome(this.#queued, (barrier) =>

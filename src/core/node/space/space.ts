@@ -3,10 +3,16 @@
  * health reports, and every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its
  * cause.
  *
- * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader
- * rejects commands that grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE
- * alarm. Deletes, revokes and expiry always pass. Invariants: S5 (growth stops before space runs out), S12 (history
- * never stops writes).
+ * The leader rejects commands that grow the state for two causes, and members then show a NOSPACE alarm. Deletes,
+ * revokes and expiry always pass.
+ *
+ * - A *shortage*: a member has less free disk space or memory than its reserve (`LocalSpace`). While a majority has
+ *   room, that member only gives up leadership and sends its clients elsewhere. Otherwise writes stop.
+ * - The *quota*, a configured limit on the state's size. The first command that does not fit raises the alarm, and
+ *   smaller ones are then rejected too, until enough is free.
+ *
+ * Before either happens, `HistoryLimit` compacts old revisions. If there are teams, `Shares` also limits each team.
+ * Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 
 import { shortageEndMs } from '../../../base/limits.ts';
@@ -26,17 +32,17 @@ import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
 import { Shares, type TeamSize } from './shares.ts';
 
-/** Below this share of the quota, a command that does not fit is rejected without an alarm. */
+/** While less than this share of the quota is used, a command that does not fit is rejected without an alarm. */
 const alarmRatioMin = 0.5;
 /** With this much of the quota left, a request of any usual size fits. */
 const ampleQuotaBytes = 16 * 1024 * 1024;
 /** The alarm clears when the rejected command would fit with this share of the quota to spare. */
 const clearMarginRatio = 0.05;
-/** After this many election timeouts without another command that does not fit, that share alone is enough. */
+/** After this many election timeouts in which every command would have fit, the margin alone ends the alarm. */
 const rejectionTimeouts = 60;
-/** The share of the disk reserve by which a member may exceed its capacity for replication that no majority needs. */
+/** A member with a shortage gets entries until the state exceeds its capacity by this share of the disk reserve. */
 const overshootRatio = 1 / 2;
-/** Report intervals in which a member with a new shortage still receives entries, so that its clients' requests end. */
+/** A member with a new shortage gets entries for this many health intervals, so that its clients' requests can end. */
 const drainIntervals = 3;
 /** Election timeouts between the starts of two leadership transfers. */
 const transferIntervalTimeouts = 3;
@@ -52,7 +58,7 @@ export class Space {
   #quotaBytes: number;
   /** The largest state for which a majority has disk space and memory. */
   #capacityBytes = Number.POSITIVE_INFINITY;
-  /** See `SpaceStatus.rejectedBytes`. */
+  /** While the quota's alarm is raised, the size of the command that did not fit. Otherwise 0. */
   #rejectedBytes = 0;
   /** The voters with a shortage if no majority has room, and otherwise none. */
   #blockingMembers: readonly MemberId[] = [];
@@ -61,7 +67,7 @@ export class Space {
   #ticks = 0;
   /** The tick of the last command that did not fit, or of this member's election if that is later. */
   #rejectionTick = 0;
-  /** Since when this leader's alarm for the quota has had no cause. */
+  /** Since when this leader has had enough free quota to end the alarm. */
   #freedSinceMs: ActiveTime | undefined;
   /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
@@ -87,7 +93,7 @@ export class Space {
     };
   }
 
-  /** The size that makes the leader reject writes when it reaches the quota. */
+  /** The size that is compared with the quota. History counts only if `HistoryLimit` may not compact it. */
   get usedBytes(): number {
     return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
   }
@@ -132,7 +138,10 @@ export class Space {
     this.#updateMajority();
   }
 
-  /** Any disarm of NOSPACE has the cause checked again, without margins. */
+  /**
+   * Ends a shortage or the quota's alarm when an operator disarms NOSPACE, without the usual margin and delay. A cause
+   * that remains raises it again.
+   */
   onCommandApplied(command: Command): void {
     if (command.type !== 'alarm' || command.action !== 'deactivate' || command.kind !== 'noSpace') return;
     this.local.disarm();
@@ -148,7 +157,8 @@ export class Space {
     this.#quotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
     this.#capacityBytes = majorityValue(this.#ofVoters('capacityBytes', Infinity));
     if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
-    // Followers do this too, so that a new leader does not begin by sending a snapshot.
+    // Only a leader replicates. Followers keep the list too, so that none begins its term by sending a snapshot to a
+    // member that has no room for it.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
     this.#clearQuotaAlarm(nowMs);
     if (this.#raft.role !== 'leader') return;
@@ -156,8 +166,11 @@ export class Space {
   }
 
   /**
-   * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts
-   * only if `isLatest`, meaning that no member has newer alarms.
+   * Returns whether there is space for the command, and raises the quota's alarm if that is full. A follower leaves the
+   * decision to the leader.
+   *
+   * A client can also raise NOSPACE, which is stored in the state. That alarm counts only if `isLatest`, meaning that
+   * all committed entries are applied, because one of them could have disarmed it.
    */
   admit(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
@@ -169,7 +182,7 @@ export class Space {
     const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
     const share = this.#judgeShare(command, bytes);
     if (share === 'guaranteed') return true;
-    // An alarm would stop the other teams too.
+    // A team that exceeds its share is rejected without an alarm, which would stop the other teams too.
     if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
     if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
     this.#rejectionTick = this.#ticks;
@@ -190,19 +203,26 @@ export class Space {
     return new Shares(machine, Math.min(this.#quotaBytes, this.#capacityBytes), this.#options.limitsHistory === false);
   }
 
-  /** The reports precede the rejection or the response, so that its client finds the alarm as it is now. */
+  /**
+   * Raises the quota's alarm, or ends it with 0. The reports leave before the client's response, so that a client that
+   * then lists the alarms on another member finds the change.
+   */
   #setRejectedBytes(bytes: number): void {
     this.#rejectedBytes = bytes;
     this.#health.sendReports();
   }
 
-  /** The delay lets a script that compacts and then disarms find the alarm, as it does on etcd. */
+  /**
+   * Ends the quota's alarm a few seconds after enough has been freed. Scripts for etcd compact and then disarm the
+   * alarm, and without the delay they would find none.
+   */
   #clearQuotaAlarm(nowMs: ActiveTime): void {
     const isFreed = this.#raft.role === 'leader' && this.#rejectedBytes > 0 && this.#isQuotaFreed();
     this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
   }
 
+  /** Whether the margin is free, and also room for the rejected command, unless clients have stopped sending such. */
   #isQuotaFreed(): boolean {
     const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
     const alarmRatio = isRecent ? Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes) : 1;
@@ -243,7 +263,10 @@ export class Space {
     };
   }
 
-  /** A voter that is down keeps its last value. One that has reported none has `assumed`, or else ours. */
+  /**
+   * Returns a field of each voter's last report, even if that voter is down. A voter that has never reported has the
+   * value `assumed`, or else this member's.
+   */
   #ofVoters(field: Exclude<keyof SpaceStatus, 'shortage' | 'rejectedBytes'>, assumed?: number): number[] {
     const { id, configuration } = this.#raft;
     const own = this.status[field];
@@ -252,7 +275,10 @@ export class Space {
     );
   }
 
-  /** Whether the state no longer fits on a member that the majority does not need. */
+  /**
+   * Whether to stop sending entries to a member with a shortage, because they would use up its reserve. A voter gets
+   * them anyway if no majority has room, because deletes must still commit.
+   */
   #shouldPause(member: MemberId): boolean {
     const peer = this.#health.peers.get(member);
     if (peer?.report?.space?.shortage === undefined || peer.shortageIntervals < drainIntervals) return false;
@@ -260,7 +286,9 @@ export class Space {
     return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
   }
 
-  /** No command is proposed during an attempt, so attempts are spaced out. */
+  /**
+   * Hands over to the most current follower that has room. A transfer blocks all commands, so attempts are spaced out.
+   */
   #transferLeadership(): void {
     if (this.#ticks < this.#nextTransferTick) return;
     const followers = this.#raft.status().followers.toSorted((a, b) => b.match - a.match);

@@ -1,7 +1,9 @@
 /**
- * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter.
- * Every new member starts as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The
- * checks are etcd's, in a fixed order.
+ * Validates a membership change and computes the resulting membership. The checks are etcd's, in a fixed order.
+ *
+ * A change adds or removes at most one voter. Every new member starts as a *learner*, which gets the log but has no
+ * vote, so a mistyped URL or a machine that never starts cannot cost the quorum. The action `add` also lists it in
+ * `autoPromote`, and the leader makes it a voter once it has caught up. After `addLearner`, an operator does that.
  * Invariants: R15 (one voter change at a time), R16 (new voters catch up first).
  */
 import { assert, unreachable } from '../../../base/assert.ts';
@@ -28,7 +30,10 @@ export interface ChangeContext {
   isInSync(member: MemberId): boolean;
   /** The maximum number of learners, not counting those that are promoted automatically. */
   readonly learnersMax: number;
-  /** Only if the leader has a cluster file, where names identify members. Returns '' if there is none yet. */
+  /**
+   * Returns a member's name, or '' if it has none yet. It is defined only if the cluster runs from a cluster file,
+   * where an empty machine joins by claiming a name (`claim.ts`).
+   */
   readonly nameOf?: ((member: MemberDescriptor) => string) | undefined;
 }
 
@@ -63,6 +68,7 @@ export function applyConfChange(
       break;
     }
     case 'remove':
+      // The name is recorded, or else the removed machine could claim it and join again.
       for (const member of members) {
         const name = member.id === id ? context.nameOf?.(member) : undefined;
         if (name) removedNames = [...removedNames.filter((each) => each !== name), name].slice(-listedMembersMax);
@@ -91,7 +97,10 @@ export function applyConfChange(
   return { configuration: { voters, learners }, members, change: latest };
 }
 
-/** With a cluster file, only the newcomer with this name may take the added place. Any name may take one with none. */
+/**
+ * Returns the name under which an added member is listed. With a cluster file, only the machine with that name can then
+ * take the place. The result is '', which any name can take, if another member has the name already.
+ */
 function reservedName(
   members: readonly MemberDescriptor[],
   { name = '' }: MemberChange,
@@ -141,6 +150,8 @@ function validateChange(
       if (!isVoter(configuration, id)) return undefined;
       const rest = configuration.voters.filter((voter) => voter !== id);
       if (rest.length === 0) return 'notEnoughStarted';
+      // Removing a working voter leaves less margin, so the others must have been connected for a while. Removing a
+      // failed voter costs nothing, and needs only that they are healthy now.
       const isActive = id === context.leader || context.isHealthy(id);
       const isAvailable = isActive ? context.isStable : context.isHealthy;
       return hasAvailableQuorum(rest, context, isAvailable) ? undefined : 'unhealthy';

@@ -123,6 +123,7 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const change = format === initialFormat ? undefined : readChange(reader, format);
   if (!reader.isComplete) return undefined;
   const configuration = { voters, learners };
+  // The bytes may come from a peer. They must describe each voter and learner exactly once, in the order of IDs.
   if (!isValidConfiguration(configuration) || !isAscending(members.map(({ id }) => id))) return undefined;
   const describedIds = new Set(members.map(({ id }) => id));
   const configuredIds = [...voters, ...learners];
@@ -145,7 +146,10 @@ export function membershipVersion(membership: Membership | undefined): number {
   return membership?.change?.number ?? 1;
 }
 
-/** The data format that a directory needs before it holds this membership (D5). */
+/**
+ * The *data format* that a directory needs before it holds this membership. That number covers all stored data, and
+ * keeps older releases from opening what they cannot read (`base/data-format.ts`).
+ */
 export function dataFormatOfMembership(membership: Membership): number {
   return requiredDataFormat(formatOf(membership));
 }

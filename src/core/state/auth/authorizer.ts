@@ -1,7 +1,12 @@
 /**
- * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at
- * apply time, so all members agree, and reads are checked when they execute. The `check` methods return undefined if
- * access is allowed.
+ * Checks a caller's permissions. A user has roles, and each role allows reading or writing some ranges of keys. A lease
+ * has no permissions of its own: revoking it would delete its keys, so using it requires access to all of them.
+ *
+ * Commands are checked when they are applied, so that all members agree, and reads when they execute. Both branches of
+ * a txn are checked, including nested txns.
+ *
+ * Each `check` method returns a `Denial`, which is a string, or undefined if access is allowed. It begins with
+ * `#restrictedUser`, which returns the same if the caller alone decides the result, and otherwise a `User` object.
  * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing), A3 (teams are isolated).
  */
 import { unreachable } from '../../../base/assert.ts';
@@ -27,8 +32,8 @@ export class Authorizer {
   readonly #users: AuthStore;
   readonly #lessor: Lessor;
   /**
-   * For leases with many keys, permission ranges known to cover all of them. Invalidated when another user may have
-   * attached a key.
+   * Each put with a lease would have to check all keys of that lease. So for a lease with many keys, this remembers a
+   * user's ranges that cover them all. Ranges are compared by identity, which changes with the user's permissions.
    */
   readonly #leaseCache = new Map<LeaseId, Ranges>();
 
@@ -42,8 +47,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns the caller to record in a proposal. With authentication disabled, that is only an existing user, in case it
-   * is enabled before the command is applied.
+   * Returns the caller to record in a proposal. Authentication may be enabled before the command is applied. So even
+   * while it is disabled, a caller is recorded if it is an existing user, whose `since` is above 0.
    */
   proposalCaller(caller: Caller | undefined): Caller | undefined {
     return this.#users.enabled || (caller !== undefined && caller.since > 0) ? caller : undefined;
@@ -57,7 +62,10 @@ export class Authorizer {
     return (yield* this.#allows(user, command)) ? undefined : 'permissionDenied';
   }
 
-  /** Must be called after each applied command, which may have attached keys outside the cached ranges. */
+  /**
+   * Call it after each applied command. A put with other permissions may have attached a key that the lease's cached
+   * ranges do not cover, so that entry is dropped.
+   */
   onApplied(caller: Caller | undefined, command: Command): void {
     if (this.#leaseCache.size === 0) return;
     const user = this.resolveUser(caller);
@@ -87,13 +95,14 @@ export class Authorizer {
     const user = this.#restrictedUser(caller);
     if (typeof user !== 'object') return user === undefined ? undefined : [];
     const { read } = this.#users.effectivePermissions(user);
-    // No key is empty.
+    // No key is empty, so this interval has all keys.
     return containsInterval(read, { from: '\0', to: undefined }) ? undefined : read;
   }
 
   /**
-   * Whether the caller may use the lease, apart from the permissions on its keys. A team has its own leases, and those
-   * of users outside the teams while they have keys. Applying a command never depends on this.
+   * Whether the caller may use the lease, apart from the permissions on its keys. Only the users of teams
+   * (docs/decisions/0080) are restricted. They may use their team's leases, and never another team's. A lease of no
+   * team is left to the permissions on its keys, so it must have some. Applying a command never depends on this.
    */
   isVisible(caller: Caller | undefined, id: LeaseId): boolean {
     const user = parseTeamUser(caller?.user);
@@ -204,6 +213,7 @@ export class Authorizer {
     const { changeCount } = this.#lessor;
     const keys = yield* listLeaseKeys(this.#lessor, id);
     if (!(yield* coversAll(ranges, keys))) return false;
+    // A key may have been attached while this check paused, and the result is then too old to be cached.
     if (keys.length >= cachedLeaseKeysMin && changeCount === this.#lessor.changeCount) {
       if (this.#leaseCache.size >= cachedLeasesMax) this.#leaseCache.clear();
       this.#leaseCache.set(id, ranges);

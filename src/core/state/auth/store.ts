@@ -1,6 +1,12 @@
 /**
  * The replicated users, roles and auth settings (etcd: server/auth/store.go). Changes are validated in the same order
  * as in etcd. `Authorizer` checks permissions against this store.
+ *
+ * Changes are counted by the *auth revision*, which is unrelated to the revision of the keys. A user's `since` is the
+ * auth revision at which its password was set. A login records that number, so a new password ends the older logins.
+ *
+ * Each change also queues its backend record in `records`. It passes the record that it replaces, whose hash must leave
+ * the state's digest.
  */
 import { unreachable } from '../../../base/assert.ts';
 import { byteString, compareBytes, emptyBytes } from '../../../base/bytes.ts';

@@ -104,7 +104,10 @@ export function parseJoinResult(prefix: Uint8Array, lease: LeaseId, result: TxnR
 
 /**
  * Builds a txn that writes the candidate's key again if it still exists, and reads the oldest key. The key keeps its
- * position, and without `value` also its value. Its new mod revision makes every earlier `abandonCommand` fail.
+ * position, and without `value` also its value.
+ *
+ * A call that finds its lease's key already there uses this to take the key over. An earlier call that has failed may
+ * still be about to delete that key with `abandonCommand`, and the new mod revision makes that fail.
  */
 export function rewriteCommand(
   { prefix, key, createRevision }: Candidate,
@@ -146,7 +149,9 @@ export function oldestKeyRange(prefix: Uint8Array, revision = 0): Range {
   return { ...oldestUnderPrefix(prefix), revision, lockNameLength: prefix.length - 1 };
 }
 
-/** For commands, in which a range cannot be limited to the queue. */
+/**
+ * The oldest key of any kind under the prefix. A command must use this, because the log cannot store `lockNameLength`.
+ */
 function oldestUnderPrefix(prefix: Uint8Array): Range {
   return { ...defaultRange(prefix, prefixEnd(prefix)), limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
 }
@@ -221,7 +226,7 @@ export function queueWatchSpec(
   return { key, rangeEnd, startRevision, noPut: events === 'deletes', noDelete: events === 'puts', prevKv: false };
 }
 
-/** The first key after all keys that begin with `<name>/`. */
+/** The first key after all keys that begin with `<name>/`. It is `<name>0`, because `0` follows `/` in ASCII. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return Buffer.concat([prefix.subarray(0, -1), toBytes('0')]);
 }

@@ -1,13 +1,17 @@
 /**
- * Delivers applied revisions to watchers. `advanceInSteps` runs after each apply and only wakes them. `pull` then reads
- * events from the history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12).
- * Streams, encoding and progress timers belong to the API layer.
+ * Delivers applied revisions to watchers. A watcher has no queue of events, only a position in the store's `History`,
+ * so a slow reader neither delays apply nor causes buffering. It alternates between two states:
  *
- * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges
- * (W7) and prev_kv (W8) are honoured, and compaction is reported (W9). Only applied events at or after the start
- * revision are delivered (W10), and only watchers whose range matches are woken (W11).
+ * - A *synced* watcher has received everything. After each entry, `advanceInSteps` finds the synced watchers that the
+ *   new changes match, makes them unsynced, and calls their `wake`.
+ * - An *unsynced* watcher may have events from its `nextRevision` to its `lastRevision`. Its owner calls `pull`
+ *   whenever the client can take more, until the watcher is synced again.
  *
- * Invariants: W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
+ * The history can have *gaps*, which are revisions that never existed in it (`skip.ts`), and `roundUp` moves a revision
+ * past one. Streams, encoding and progress timers belong to the API layer.
+ * Invariants: W1 (events are ordered), W2 (unique), W3 (complete), W4 (atomic per revision), W5 (resumable), W6
+ * (progress is never ahead of an event), W7 (only matching events), W8 (exact previous values), W9 (compaction is
+ * reported), W10 (only applied events from the start revision on), W11 (timely delivery), W12 (bounded memory).
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -121,8 +125,9 @@ export class WatchHub {
   }
 
   /**
-   * Returns the first revision from `start` on at which a watch may begin. A client resumes after the last revision
-   * that it has seen. If that lies in a gap, it has seen another history, and must read the keys again (W9).
+   * Returns `start` if a watch may begin there, and otherwise the oldest revision at which it may. A client resumes at
+   * the revision after the last that it has seen. If `start - 1` lies in a gap, the client has thus seen a history that
+   * was lost, and must read the keys again, as after a compaction (W9).
    */
   #oldestStart(start: number): number {
     return Math.max(this.#history.compactRevision, this.#history.roundUp(start - 1), start);
@@ -174,6 +179,7 @@ export class WatchHub {
     const matches: Watcher[] = [];
     const pauses = new PauseCounter(this.scansPerStep);
     this.#advancingTo = to;
+    // This loop pauses, so it only notes each watcher's matches. They take effect together after it.
     for (let revision = this.#history.roundUp(from); revision <= to; revision = this.#history.roundUp(revision + 1)) {
       const changes = this.#history.versionsAt(revision);
       for (let at = 0; at < changes.length; at++) {
@@ -186,6 +192,8 @@ export class WatchHub {
             watcher.matchFrom = at;
             matches.push(watcher);
           }
+          // A revision can have a million changes. Knowing which of them match saves the first `pull` from scanning
+          // all.
           if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
           watcher.lastMatch = revision;
         });
@@ -207,7 +215,10 @@ export class WatchHub {
     this.waking = false;
   }
 
-  /** Makes the watchers unsynced that wait for a revision which has just been skipped, so that `pull` rejects them. */
+  /**
+   * A watcher can start at a future revision, which a skip may then leave out. This makes such watchers unsynced and
+   * returns them, so that their next `pull` tells them.
+   */
   #takeWatchersInGaps(from: number): Watcher[] {
     const found = [...this.#watchers.values()].filter(
       ({ isUnsynced, nextRevision }) =>
@@ -277,10 +288,15 @@ export class WatchHub {
     return Array.from({ length: to - from }, (_, at) => this.#history.toEvent(changes.at(from + at) as KeyVersion));
   }
 
+  /**
+   * Reads the watcher's next revisions until a limit is reached. It stops before a gap, and before a revision that must
+   * be read in steps.
+   */
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
     const first = watcher.nextRevision;
     const beforeGap = this.#history.gapFrom(first)?.after ?? watcher.lastRevision;
     const last = Math.min(watcher.lastRevision, beforeGap);
+    // Many watchers of one prefix are woken together, and then make the same read one after another.
     const cached = this.#lastRead;
     const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
     if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher)) {
@@ -289,6 +305,7 @@ export class WatchHub {
     const events: EventView[] = [];
     let bytes = 0;
     const changed = this.#findChanged(watcher, first, last);
+    // Without that list, every revision is visited. With it, only those that `pop` returns, oldest first.
     const end = changed === undefined ? Math.min(last + 1, first + watchRevisionsPerPullMax) : last + 1;
     let next = changed === undefined ? first : (changed.pop() ?? end);
     let scanned = 0;
