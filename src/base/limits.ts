@@ -309,7 +309,7 @@ export const httpHeaderBytesMax = 16 * 1024;
 export const appendBytesInFlightMax = 16 * 1024 * 1024;
 /** Entry payload bytes per WAL write. Copying and checksumming this much takes about 4 ms. */
 export const walWriteBytesMax = 2 * 1024 * 1024;
-/** Messages the Raft core holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
+/** Messages that Raft holds until a write is on disk; beyond it the oldest are dropped, as on a lossy network. */
 export const heldMessagesMax = 1_024;
 
 /**

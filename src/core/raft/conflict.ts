@@ -6,16 +6,16 @@
  * Invariants: R4 (leaders have all committed entries), R17 (conflicting histories are kept apart).
  */
 import { compareBytes } from '../../base/bytes.ts';
-import type { Core } from './core.ts';
 import type { Entry, Index, Term } from './entry.ts';
 import type { Append } from './message.ts';
+import type { RaftState } from './raft-state.ts';
 
 /**
  * Describes why a log that has `term` at `index` cannot contain our committed entries, or returns undefined if it can.
  * Terms never decrease along a log, so the nearest committed entry that is still known also gives a bound for compacted
  * and for later indexes.
  */
-export function findTermConflict({ log, commit }: Core, index: Index, term: Term): string | undefined {
+export function findTermConflict({ log, commit }: RaftState, index: Index, term: Term): string | undefined {
   const nearest = Math.min(Math.max(index, log.base.index), commit);
   const ours = log.term(nearest) as Term;
   if (term === ours || (index < nearest && term < ours) || (index > nearest && term > ours)) return undefined;
@@ -23,14 +23,14 @@ export function findTermConflict({ log, commit }: Core, index: Index, term: Term
 }
 
 /** Describes the first conflict between an append and our history, if there is one. */
-export function findAppendConflict(core: Core, { prevIndex, prevTerm, entries }: Append): string | undefined {
-  const { log } = core;
-  const previous = findTermConflict(core, prevIndex, prevTerm);
+export function findAppendConflict(raft: RaftState, { prevIndex, prevTerm, entries }: Append): string | undefined {
+  const { log } = raft;
+  const previous = findTermConflict(raft, prevIndex, prevTerm);
   if (previous !== undefined) return previous;
   for (const entry of entries) {
     const { index, term } = entry;
     if (index > log.lastIndex) break;
-    const conflict = findTermConflict(core, index, term);
+    const conflict = findTermConflict(raft, index, term);
     if (conflict !== undefined) return conflict;
     // A voter that has forgotten its vote can elect a second leader in one term. Then only the contents of the entries
     // differ.

@@ -8,18 +8,18 @@
  * an election), V11 (quick failover after a broken connection).
  */
 
-import type { Core } from './core.ts';
 import { type MemberId, NO_MEMBER } from './entry.ts';
 import { becomeLeader } from './leader.ts';
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './message.ts';
 import { voteResult } from './quorum.ts';
+import type { RaftState } from './raft-state.ts';
 
 /** Advances the election timer of a follower or candidate. */
-export function tickElection(core: Core): void {
-  core.electionElapsed++;
-  if (core.fastCampaignTicks > 0) core.fastCampaignTicks--;
-  if (core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;
-  becomePreCandidate(core);
+export function tickElection(raft: RaftState): void {
+  raft.electionElapsed++;
+  if (raft.fastCampaignTicks > 0) raft.fastCampaignTicks--;
+  if (raft.electionElapsed < raft.randomizedElectionTimeout || !raft.promotable) return;
+  becomePreCandidate(raft);
 }
 
 /**
@@ -27,154 +27,154 @@ export function tickElection(core: Core): void {
  * case the other members do not respond. Pre-votes repeat quickly for one election timeout. A second break in that time
  * waits for a tick, so an unstable connection causes at most one pre-vote per tick.
  */
-export function handleLeaderUnreachable(core: Core): void {
-  core.setLeader(NO_MEMBER);
-  if (core.fastCampaignTicks > 0 || !core.promotable) {
-    campaignSoon(core);
+export function handleLeaderUnreachable(raft: RaftState): void {
+  raft.setLeader(NO_MEMBER);
+  if (raft.fastCampaignTicks > 0 || !raft.promotable) {
+    campaignSoon(raft);
     return;
   }
-  core.fastCampaignTicks = core.electionTicks;
-  becomePreCandidate(core);
+  raft.fastCampaignTicks = raft.electionTicks;
+  becomePreCandidate(raft);
 }
 
 /**
  * Whether this member is the leader or has heard from it within an election timeout. If so, it grants no vote in a
  * newer term.
  */
-export function hasActiveLeader(core: Core): boolean {
-  return core.leader !== NO_MEMBER && (core.role === 'leader' || core.electionElapsed < core.electionTicks);
+export function hasActiveLeader(raft: RaftState): boolean {
+  return raft.leader !== NO_MEMBER && (raft.role === 'leader' || raft.electionElapsed < raft.electionTicks);
 }
 
-export function handlePreVote(core: Core, message: PreVote): void {
-  if (message.term > core.term && hasActiveLeader(core)) return;
-  const granted = message.term > core.term && isElectable(core, message);
-  if (granted && shouldYieldTo(core, message)) yieldCampaign(core);
-  const term = granted ? message.term : core.term;
-  core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
+export function handlePreVote(raft: RaftState, message: PreVote): void {
+  if (message.term > raft.term && hasActiveLeader(raft)) return;
+  const granted = message.term > raft.term && isElectable(raft, message);
+  if (granted && shouldYieldTo(raft, message)) yieldCampaign(raft);
+  const term = granted ? message.term : raft.term;
+  raft.send({ type: 'preVoteReply', from: raft.id, to: message.from, term, granted });
   // The sender's log is older than ours. The sender may have ignored our pre-vote while it still had a leader, so
   // repeat the pre-vote.
-  const unanswered = core.role === 'preCandidate' && core.votes?.has(message.from) === false;
-  if (!granted && message.term === core.term + 1 && unanswered) sendPreVote(core, message.from);
+  const unanswered = raft.role === 'preCandidate' && raft.votes?.has(message.from) === false;
+  if (!granted && message.term === raft.term + 1 && unanswered) sendPreVote(raft, message.from);
 }
 
-export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
-  const { votes } = core;
-  if (core.role !== 'preCandidate' || votes === undefined) return;
-  if (message.granted && message.term !== core.term + 1) return;
+export function handlePreVoteReply(raft: RaftState, message: PreVoteReply): void {
+  const { votes } = raft;
+  if (raft.role !== 'preCandidate' || votes === undefined) return;
+  if (message.granted && message.term !== raft.term + 1) return;
   if (!votes.has(message.from)) votes.set(message.from, message.granted);
-  tallyVotes(core);
+  tallyVotes(raft);
 }
 
 /** Handles a vote request. `Raft.step` has already adopted its term. */
-export function handleVote(core: Core, message: Vote): void {
-  const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
-  const granted = (core.vote === message.from || canVote) && isElectable(core, message);
+export function handleVote(raft: RaftState, message: Vote): void {
+  const canVote = raft.vote === NO_MEMBER && raft.leader === NO_MEMBER;
+  const granted = (raft.vote === message.from || canVote) && isElectable(raft, message);
   if (granted) {
-    if (core.vote === NO_MEMBER) core.setTermAndVote(core.term, message.from);
-    core.resetElectionTimer();
+    if (raft.vote === NO_MEMBER) raft.setTermAndVote(raft.term, message.from);
+    raft.resetElectionTimer();
   }
-  core.send({ type: 'voteReply', from: core.id, to: message.from, term: core.term, granted });
+  raft.send({ type: 'voteReply', from: raft.id, to: message.from, term: raft.term, granted });
 }
 
-export function handleVoteReply(core: Core, message: VoteReply): void {
-  const { votes } = core;
-  if (core.role !== 'candidate' || votes === undefined) return;
+export function handleVoteReply(raft: RaftState, message: VoteReply): void {
+  const { votes } = raft;
+  if (raft.role !== 'candidate' || votes === undefined) return;
   // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of
   // an older term.
-  if (!core.hardStateDurable) {
-    if (message.granted) core.dropInvalid('malformed', message.from, 'an unsolicited vote');
+  if (!raft.hardStateDurable) {
+    if (message.granted) raft.dropInvalid('malformed', message.from, 'an unsolicited vote');
     return;
   }
   const isDuplicate = votes.has(message.from);
   if (!isDuplicate) votes.set(message.from, message.granted);
-  tallyVotes(core);
+  tallyVotes(raft);
   // Two candidates in one term may both lose: retry sooner than after a whole election timeout.
-  const isStillCandidate = core.votes === votes;
-  if (!isDuplicate && !message.granted && isStillCandidate) campaignSoon(core);
+  const isStillCandidate = raft.votes === votes;
+  if (!isDuplicate && !message.granted && isStillCandidate) campaignSoon(raft);
 }
 
 /** Campaigns at the leader's request (Raft thesis §3.10). It skips pre-vote, and overrides an active leader. */
-export function handleTimeoutNow(core: Core, message: TimeoutNow): void {
-  if (core.role === 'follower' && core.leader === message.from && core.promotable) becomeCandidate(core, 'transfer');
+export function handleTimeoutNow(raft: RaftState, message: TimeoutNow): void {
+  if (raft.role === 'follower' && raft.leader === message.from && raft.promotable) becomeCandidate(raft, 'transfer');
 }
 
 /** Counts a candidate's vote for itself once that vote is durable. Called after each WAL write. */
-export function maybeCountOwnVote(core: Core): void {
-  if (core.role !== 'candidate' || core.votes === undefined || !core.hardStateDurable) return;
-  if (core.votes.has(core.id)) return;
-  core.votes.set(core.id, true);
-  tallyVotes(core);
+export function maybeCountOwnVote(raft: RaftState): void {
+  if (raft.role !== 'candidate' || raft.votes === undefined || !raft.hardStateDurable) return;
+  if (raft.votes.has(raft.id)) return;
+  raft.votes.set(raft.id, true);
+  tallyVotes(raft);
 }
 
 /**
  * Whether a candidate's log is up to date. A log that ends before our commit index lacks committed entries, whatever
  * its last term. Such a candidate could win only if its history had diverged from ours (R17).
  */
-function isElectable({ log, commit }: Core, { lastIndex, lastTerm }: PreVote | Vote): boolean {
+function isElectable({ log, commit }: RaftState, { lastIndex, lastTerm }: PreVote | Vote): boolean {
   return lastIndex >= commit && log.isUpToDate(lastIndex, lastTerm);
 }
 
-function becomePreCandidate(core: Core): void {
-  core.setLeader(NO_MEMBER);
-  core.role = 'preCandidate';
-  core.votes = new Map([[core.id, true]]);
-  if (core.fastCampaignTicks > 0) campaignSoon(core);
-  else core.resetElectionTimer();
-  for (const to of otherVoters(core)) sendPreVote(core, to);
-  tallyVotes(core);
+function becomePreCandidate(raft: RaftState): void {
+  raft.setLeader(NO_MEMBER);
+  raft.role = 'preCandidate';
+  raft.votes = new Map([[raft.id, true]]);
+  if (raft.fastCampaignTicks > 0) campaignSoon(raft);
+  else raft.resetElectionTimer();
+  for (const to of otherVoters(raft)) sendPreVote(raft, to);
+  tallyVotes(raft);
 }
 
-function sendPreVote(core: Core, to: MemberId): void {
-  const { lastIndex, lastTerm } = core.log;
-  core.send({ type: 'preVote', from: core.id, to, term: core.term + 1, lastIndex, lastTerm });
+function sendPreVote(raft: RaftState, to: MemberId): void {
+  const { lastIndex, lastTerm } = raft.log;
+  raft.send({ type: 'preVote', from: raft.id, to, term: raft.term + 1, lastIndex, lastTerm });
 }
 
 /** Schedules the next pre-vote within a third of an election timeout, at random so that campaigns do not collide. */
-function campaignSoon(core: Core): void {
-  core.electionElapsed = 0;
-  core.randomizedElectionTimeout = 1 + Math.floor((core.random() * core.electionTicks) / 3);
+function campaignSoon(raft: RaftState): void {
+  raft.electionElapsed = 0;
+  raft.randomizedElectionTimeout = 1 + Math.floor((raft.random() * raft.electionTicks) / 3);
 }
 
 /**
  * Breaks the tie between simultaneous pre-votes, which would otherwise all succeed and split the vote. The member with
  * the older log yields or, if the logs are equal, the one with the lower id.
  */
-function shouldYieldTo(core: Core, { from, lastIndex, lastTerm }: PreVote): boolean {
-  if (core.role !== 'preCandidate') return false;
-  return lastTerm !== core.log.lastTerm || lastIndex !== core.log.lastIndex || from > core.id;
+function shouldYieldTo(raft: RaftState, { from, lastIndex, lastTerm }: PreVote): boolean {
+  if (raft.role !== 'preCandidate') return false;
+  return lastTerm !== raft.log.lastTerm || lastIndex !== raft.log.lastIndex || from > raft.id;
 }
 
 /** Abandons the pre-vote, and retries after at least one full tick in case the other member fails too. */
-function yieldCampaign(core: Core): void {
-  core.becomeFollower(core.term, NO_MEMBER);
-  campaignSoon(core);
-  core.randomizedElectionTimeout++;
+function yieldCampaign(raft: RaftState): void {
+  raft.becomeFollower(raft.term, NO_MEMBER);
+  campaignSoon(raft);
+  raft.randomizedElectionTimeout++;
 }
 
-function becomeCandidate(core: Core, campaign: 'election' | 'transfer'): void {
+function becomeCandidate(raft: RaftState, campaign: 'election' | 'transfer'): void {
   const transfer = campaign === 'transfer';
-  core.setLeader(NO_MEMBER);
-  core.setTermAndVote(core.term + 1, core.id);
-  if (transfer) core.transferTerm = core.term;
-  core.role = 'candidate';
-  core.votes = new Map();
-  core.resetElectionTimer();
-  const { lastIndex, lastTerm } = core.log;
-  const { id: from, term } = core;
-  for (const to of otherVoters(core)) {
-    core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex);
+  raft.setLeader(NO_MEMBER);
+  raft.setTermAndVote(raft.term + 1, raft.id);
+  if (transfer) raft.transferTerm = raft.term;
+  raft.role = 'candidate';
+  raft.votes = new Map();
+  raft.resetElectionTimer();
+  const { lastIndex, lastTerm } = raft.log;
+  const { id: from, term } = raft;
+  for (const to of otherVoters(raft)) {
+    raft.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex);
   }
 }
 
-function tallyVotes(core: Core): void {
-  if (core.votes === undefined) return;
-  const result = voteResult(core.configuration, core.votes);
+function tallyVotes(raft: RaftState): void {
+  if (raft.votes === undefined) return;
+  const result = voteResult(raft.configuration, raft.votes);
   if (result === 'open') return;
-  if (result === 'lost') core.becomeFollower(core.term, NO_MEMBER);
-  else if (core.role === 'preCandidate') becomeCandidate(core, 'election');
-  else becomeLeader(core);
+  if (result === 'lost') raft.becomeFollower(raft.term, NO_MEMBER);
+  else if (raft.role === 'preCandidate') becomeCandidate(raft, 'election');
+  else becomeLeader(raft);
 }
 
-function otherVoters(core: Core): MemberId[] {
-  return core.configuration.voters.filter((voter) => voter !== core.id);
+function otherVoters(raft: RaftState): MemberId[] {
+  return raft.configuration.voters.filter((voter) => voter !== raft.id);
 }

@@ -7,35 +7,35 @@
  * survive power loss).
  */
 import { assert } from '../../base/assert.ts';
-import type { Core } from './core.ts';
 import { isVoter } from './quorum.ts';
+import type { RaftState } from './raft-state.ts';
 
-export function assertInvariants(core: Core): void {
-  const { log } = core;
+export function assertInvariants(raft: RaftState): void {
+  const { log } = raft;
   const { lastIndex, written, persisted } = log;
-  assert(core.commit <= lastIndex, 'R7: the commit index must be within the log');
-  assert(core.applying <= core.commit, 'R7: applied entries must be committed');
-  assert(core.applying <= persisted, 'S1: applied entries must be durable');
-  assert(core.needsSnapshot || core.applying >= log.base.index, 'R11: the log must hold all unapplied entries');
+  assert(raft.commit <= lastIndex, 'R7: the commit index must be within the log');
+  assert(raft.applying <= raft.commit, 'R7: applied entries must be committed');
+  assert(raft.applying <= persisted, 'S1: applied entries must be durable');
+  assert(raft.needsSnapshot || raft.applying >= log.base.index, 'R11: the log must hold all unapplied entries');
   assert(persisted <= written && written <= lastIndex, 'R6: persisted <= written <= last must hold');
-  assert(log.lastTerm <= core.term, 'R3: an entry must not be of a future term');
-  assert((core.role === 'leader') === (core.leadership !== undefined), 'R1: role and leadership state must agree');
-  assert((core.role === 'leader') === (core.leader === core.id), 'R1: role and leader id must agree');
-  if (core.leadership === undefined) return;
+  assert(log.lastTerm <= raft.term, 'R3: an entry must not be of a future term');
+  assert((raft.role === 'leader') === (raft.leadership !== undefined), 'R1: role and leadership state must agree');
+  assert((raft.role === 'leader') === (raft.leader === raft.id), 'R1: role and leader id must agree');
+  if (raft.leadership === undefined) return;
   assert(
-    isVoter(core.configuration, core.id) && !core.needsSnapshot,
+    isVoter(raft.configuration, raft.id) && !raft.needsSnapshot,
     'R10: the leader must be a voter with valid state',
   );
   assert(
-    log.term(core.leadership.termStart) === core.term || core.leadership.termStart <= log.base.index,
+    log.term(raft.leadership.termStart) === raft.term || raft.leadership.termStart <= log.base.index,
     'R8: a leader must have an entry of its own term',
   );
-  const { voters, learners } = core.configuration;
+  const { voters, learners } = raft.configuration;
   assert(
-    core.leadership.followers.size === voters.length + learners.length - 1,
+    raft.leadership.followers.size === voters.length + learners.length - 1,
     'R15: the followers must be those of the latest configuration',
   );
-  for (const { match, next } of core.leadership.followers.values()) {
+  for (const { match, next } of raft.leadership.followers.values()) {
     assert(next > match, 'R9: next must be above match');
     assert(match <= lastIndex, 'R9: match must be within the log');
     assert(next <= lastIndex + 1, 'R9: next must be at most one past the end of the log');

@@ -12,34 +12,34 @@
 import { assert } from '../../base/assert.ts';
 import { appendBytesMax, uncommittedBytesMax } from '../../base/limits.ts';
 import type { Configuration } from './confchange/membership.ts';
-import type { Core, Leadership } from './core.ts';
 import { type Entry, type EntryKind, type Index, type MemberId, NO_MEMBER } from './entry.ts';
 import { maybeAnnounceDurable } from './follower-commit.ts';
 import { totalPayloadBytes } from './log.ts';
 import type { AppendReply, HeartbeatReply } from './message.ts';
 import { Progress } from './progress.ts';
 import { committedIndex, countVoterChanges, hasQuorum, isVoter } from './quorum.ts';
+import type { Leadership, RaftState } from './raft-state.ts';
 import { maybeCompleteRound, receiveAck } from './read-index.ts';
 import { maybeSendTimeoutNow, tickTransfer } from './transfer.ts';
 import type { ProposeResult } from './types.ts';
 
 /** Makes an elected candidate the leader. Appends an empty entry, so that entries of older terms can be committed. */
-export function becomeLeader(core: Core): void {
-  assert(core.role === 'candidate' && core.vote === core.id, 'R1: a new leader must be an elected candidate');
-  assert(core.hardStateDurable, 'R6: a new leader must have its own vote on disk');
-  const next = core.log.lastIndex + 1;
-  core.role = 'leader';
-  core.votes = undefined;
-  core.setLeader(core.id);
-  core.leadership = {
-    followers: new Map(core.peerIds().map((member) => [member, new Progress(next)])),
+export function becomeLeader(raft: RaftState): void {
+  assert(raft.role === 'candidate' && raft.vote === raft.id, 'R1: a new leader must be an elected candidate');
+  assert(raft.hardStateDurable, 'R6: a new leader must have its own vote on disk');
+  const next = raft.log.lastIndex + 1;
+  raft.role = 'leader';
+  raft.votes = undefined;
+  raft.setLeader(raft.id);
+  raft.leadership = {
+    followers: new Map(raft.peerIds().map((member) => [member, new Progress(next)])),
     termStart: next,
     leaderCommitIndex: next,
     announced: 0,
     ticks: 0,
     syncGoals: [next, next],
     heartbeatElapsed: 0,
-    uncommittedBytes: core.log.payloadBytes(core.commit + 1, core.log.lastIndex),
+    uncommittedBytes: raft.log.payloadBytes(raft.commit + 1, raft.log.lastIndex),
     leadTransferee: NO_MEMBER,
     transferElapsed: 0,
     rejoinCount: 0,
@@ -47,92 +47,92 @@ export function becomeLeader(core: Core): void {
     round: undefined,
     pendingRequests: new Map(),
   };
-  core.appendEmpty();
+  raft.appendEmpty();
 }
 
 /** Whether a configuration may be appended: an entry of our term and the latest configuration are committed (R15). */
-export function canChangeConfiguration(core: Core): boolean {
-  return core.ownTermCommitted && core.configurations.latestIndex <= core.commit;
+export function canChangeConfiguration(raft: RaftState): boolean {
+  return raft.ownTermCommitted && raft.configurations.latestIndex <= raft.commit;
 }
 
 /** Appends an entry, if this member leads and may accept it. It is sent with the next `takeReady`. */
-export function propose(core: Core, kind: EntryKind, payload: Uint8Array): ProposeResult {
+export function propose(raft: RaftState, kind: EntryKind, payload: Uint8Array): ProposeResult {
   assert(kind !== 'empty', 'R8: empty entries must not be proposed');
-  const { leadership } = core;
-  if (leadership === undefined) return { type: 'notLeader', leader: core.leader };
-  if (leadership.leadTransferee !== NO_MEMBER || core.diskStuck) return { type: 'busy' };
-  if (kind === 'configuration' && !canChangeConfiguration(core)) return { type: 'busy' };
+  const { leadership } = raft;
+  if (leadership === undefined) return { type: 'notLeader', leader: raft.leader };
+  if (leadership.leadTransferee !== NO_MEMBER || raft.diskStuck) return { type: 'busy' };
+  if (kind === 'configuration' && !canChangeConfiguration(raft)) return { type: 'busy' };
   const bytesAfter = leadership.uncommittedBytes + payload.length;
   if (leadership.uncommittedBytes > 0 && bytesAfter > uncommittedBytesMax) return { type: 'busy' };
-  const index = core.log.lastIndex + 1;
-  const before = core.configuration;
-  core.append([{ index, term: core.term, kind, payload }]);
+  const index = raft.log.lastIndex + 1;
+  const before = raft.configuration;
+  raft.append([{ index, term: raft.term, kind, payload }]);
   leadership.uncommittedBytes = bytesAfter;
-  if (kind === 'configuration') switchToConfig(core, leadership, before);
-  return { type: 'accepted', term: core.term, index };
+  if (kind === 'configuration') switchToConfig(raft, leadership, before);
+  return { type: 'accepted', term: raft.term, index };
 }
 
 /** Updates followers for an appended configuration. At most one voter changes, so old and new majorities overlap. */
-function switchToConfig(core: Core, leadership: Leadership, before: Configuration): void {
-  const { configuration, log } = core;
+function switchToConfig(raft: RaftState, leadership: Leadership, before: Configuration): void {
+  const { configuration, log } = raft;
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
-  assert(isVoter(configuration, core.id), 'R15: a leader must transfer leadership before it is removed');
+  assert(isVoter(configuration, raft.id), 'R15: a leader must transfer leadership before it is removed');
   leadership.leaderCommitIndex = log.lastIndex;
-  const peerIds = core.peerIds();
+  const peerIds = raft.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
   for (const member of peerIds) {
     if (!leadership.followers.has(member)) leadership.followers.set(member, new Progress(log.lastIndex));
   }
   // The acknowledgements so far may form a quorum of the new configuration.
-  if (leadership.round !== undefined) maybeCompleteRound(core, leadership.round);
+  if (leadership.round !== undefined) maybeCompleteRound(raft, leadership.round);
 }
 
 /** Advances the timers for snapshots, transfer and heartbeats. Steps down if no quorum is active (CheckQuorum). */
-export function tickLeader(core: Core, leadership: Leadership): void {
+export function tickLeader(raft: RaftState, leadership: Leadership): void {
   for (const progress of leadership.followers.values()) {
     progress.silentTicks++;
     progress.tickStream();
   }
   const isRecentlyActive = (voter: MemberId): boolean =>
-    voter === core.id || (leadership.followers.get(voter)?.silentTicks ?? Infinity) <= core.electionTicks;
-  if (!hasQuorum(core.configuration, isRecentlyActive)) {
-    core.becomeFollower(core.term, NO_MEMBER);
+    voter === raft.id || (leadership.followers.get(voter)?.silentTicks ?? Infinity) <= raft.electionTicks;
+  if (!hasQuorum(raft.configuration, isRecentlyActive)) {
+    raft.becomeFollower(raft.term, NO_MEMBER);
     return;
   }
-  if (++leadership.ticks % core.electionTicks === 0) {
-    leadership.syncGoals = [leadership.syncGoals[1], core.log.lastIndex];
+  if (++leadership.ticks % raft.electionTicks === 0) {
+    leadership.syncGoals = [leadership.syncGoals[1], raft.log.lastIndex];
   }
-  tickTransfer(core, leadership);
-  if (++leadership.heartbeatElapsed < core.heartbeatTicks) return;
+  tickTransfer(raft, leadership);
+  if (++leadership.heartbeatElapsed < raft.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;
   // The heartbeats also repeat the round in flight (`read-index.ts`), under a new number.
   if (leadership.round !== undefined) leadership.newestRound++;
   for (const [member, progress] of leadership.followers) {
-    sendHeartbeat(core, leadership, member, progress);
+    sendHeartbeat(raft, leadership, member, progress);
     progress.stalledIntervals = progress.hasUnacknowledged ? progress.stalledIntervals + 1 : 0;
   }
-  maybeSendTimeoutNow(core);
+  maybeSendTimeoutNow(raft);
 }
 
-export function handleAppendReply(core: Core, leadership: Leadership, message: AppendReply): void {
+export function handleAppendReply(raft: RaftState, leadership: Leadership, message: AppendReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
-  if (message.match > core.log.lastIndex) {
-    core.dropInvalid('contradiction', message.from, 'an append reply beyond the log of this leader');
+  if (message.match > raft.log.lastIndex) {
+    raft.dropInvalid('contradiction', message.from, 'an append reply beyond the log of this leader');
     return;
   }
   markActive(progress, message.needsSnapshot);
-  receiveAck(core, message.from, message.round);
+  receiveAck(raft, message.from, message.round);
   if (!message.accepted) {
-    const probeIndex = core.log.findConflictByTerm(message.hintIndex, message.hintTerm);
+    const probeIndex = raft.log.findConflictByTerm(message.hintIndex, message.hintTerm);
     // After a loss of data, two different entries can have the same index and term. So the last entry that seems to
     // match is sent again, unless it is compacted, and the follower compares its contents (R17).
-    progress.maybeDecrTo(message.match, probeIndex > core.log.base.index ? probeIndex : probeIndex + 1);
+    progress.maybeDecrTo(message.match, probeIndex > raft.log.base.index ? probeIndex : probeIndex + 1);
     return;
   }
   const advanced = progress.maybeUpdate(message.match);
   // The reply is not outdated, and the entries after it are still in the log, so pipelining can begin.
-  const logsMatch = message.match === progress.match && message.match >= core.log.base.index;
+  const logsMatch = message.match === progress.match && message.match >= raft.log.base.index;
   if (progress.state !== 'replicate' && logsMatch) {
     if (progress.state === 'snapshot') progress.clearSnapshotRequest();
     progress.becomeReplicate();
@@ -140,8 +140,8 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
     progress.wasAbsent = false;
   }
   if (advanced) {
-    maybeCommit(core, leadership);
-    maybeSendTimeoutNow(core);
+    maybeCommit(raft, leadership);
+    maybeSendTimeoutNow(raft);
   }
 }
 
@@ -149,17 +149,17 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
  * Marks the follower active. Retries an append from before the last heartbeat that is still unacknowledged, since it
  * may be lost.
  */
-export function handleHeartbeatReply(core: Core, leadership: Leadership, message: HeartbeatReply): void {
+export function handleHeartbeatReply(raft: RaftState, leadership: Leadership, message: HeartbeatReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
   markActive(progress, message.needsSnapshot);
-  receiveAck(core, message.from, message.round);
+  receiveAck(raft, message.from, message.round);
   if (!progress.hasUnacknowledged || progress.stalledIntervals === 0) return;
   progress.stalledIntervals = 0;
   if (progress.state === 'probe') progress.paused = false;
   // The follower accepts this empty append if all earlier ones arrived. Otherwise its rejection shows where to
   // continue.
-  else if (core.log.term(progress.next - 1) !== undefined) sendAppend(core, leadership, message.from, progress, []);
+  else if (raft.log.term(progress.next - 1) !== undefined) sendAppend(raft, leadership, message.from, progress, []);
 }
 
 /**
@@ -174,11 +174,11 @@ export function handleFollowerUnreachable(leadership: Leadership, member: Member
 }
 
 /** Returns the members that need a snapshot and can receive it, and marks their snapshots as in flight. */
-export function takeSnapshotsWanted(core: Core, leadership: Leadership): MemberId[] {
+export function takeSnapshotsWanted(raft: RaftState, leadership: Leadership): MemberId[] {
   const wanted: MemberId[] = [];
   for (const [member, progress] of leadership.followers) {
     if (progress.stream !== 'wanted') continue;
-    if (progress.silentTicks > core.electionTicks || core.pausedFollowers.includes(member)) continue;
+    if (progress.silentTicks > raft.electionTicks || raft.pausedFollowers.includes(member)) continue;
     progress.stream = 'inFlight';
     wanted.push(member);
   }
@@ -189,21 +189,21 @@ export function takeSnapshotsWanted(core: Core, leadership: Leadership): MemberI
  * Records that a snapshot at `index` was sent, or that sending it failed. If the follower still needs it, a pause
  * follows: a long one in which to install it, or a short one before the retry.
  */
-export function reportSnapshot(core: Core, to: MemberId, index: Index, ok: boolean): void {
-  const progress = core.leadership?.followers.get(to);
+export function reportSnapshot(raft: RaftState, to: MemberId, index: Index, ok: boolean): void {
+  const progress = raft.leadership?.followers.get(to);
   if (progress === undefined || progress.stream !== 'inFlight') return;
   if (progress.state !== 'snapshot' && !progress.needsSnapshot) progress.stream = 'none';
-  else if (ok) progress.finishStream(index, core.electionTicks);
-  else progress.finishStream(0, core.heartbeatTicks + 1);
+  else if (ok) progress.finishStream(index, raft.electionTicks);
+  else progress.finishStream(0, raft.heartbeatTicks + 1);
 }
 
 /** Commits the highest own-term index that a quorum has on disk (R7, R8). */
-export function maybeCommit(core: Core, leadership: Leadership): void {
-  const index = committedIndex(core.configuration, (voter) =>
-    voter === core.id ? core.log.persisted : (leadership.followers.get(voter)?.match ?? 0),
+export function maybeCommit(raft: RaftState, leadership: Leadership): void {
+  const index = committedIndex(raft.configuration, (voter) =>
+    voter === raft.id ? raft.log.persisted : (leadership.followers.get(voter)?.match ?? 0),
   );
-  if (index <= core.commit || core.log.term(index) !== core.term) return;
-  core.commitTo(index);
+  if (index <= raft.commit || raft.log.term(index) !== raft.term) return;
+  raft.commitTo(index);
 }
 
 /** A follower that was silent for more than this many ticks may have restarted. */
@@ -221,23 +221,23 @@ function markActive(progress: Progress, needsSnapshot: boolean): void {
 // ── sending ──
 
 /** Sends each follower the current round, as many entries as flow control allows, and what it needs to commit them. */
-export function broadcastAppend(core: Core, leadership: Leadership): void {
+export function broadcastAppend(raft: RaftState, leadership: Leadership): void {
   for (const [member, progress] of leadership.followers) {
     // The heartbeat for a ReadIndex round goes first, because its response does not wait for the disk.
-    if (progress.sentRound < (leadership.round?.number ?? 0)) sendHeartbeat(core, leadership, member, progress);
-    if (!core.pausedFollowers.includes(member)) maybeSendAppend(core, leadership, member, progress);
+    if (progress.sentRound < (leadership.round?.number ?? 0)) sendHeartbeat(raft, leadership, member, progress);
+    if (!raft.pausedFollowers.includes(member)) maybeSendAppend(raft, leadership, member, progress);
     if (progress.state !== 'replicate') continue;
     // Tell the follower at once what it may commit, or its clients would wait for the next append or heartbeat.
-    maybeAnnounceDurable(core, leadership, member, progress);
-    if (Math.min(core.commit, progress.match) > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
+    maybeAnnounceDurable(raft, leadership, member, progress);
+    if (Math.min(raft.commit, progress.match) > progress.sentCommit) sendHeartbeat(raft, leadership, member, progress);
   }
 }
 
 /** The payload limit of a probe. A larger entry waits until the follower has responded. */
 const probeBytesMax = 2 * appendBytesMax;
 
-function maybeSendAppend(core: Core, leadership: Leadership, member: MemberId, progress: Progress): void {
-  const { log } = core;
+function maybeSendAppend(raft: RaftState, leadership: Leadership, member: MemberId, progress: Progress): void {
+  const { log } = raft;
   while (progress.state !== 'snapshot') {
     if (progress.next <= log.base.index) {
       progress.becomeSnapshot();
@@ -245,33 +245,33 @@ function maybeSendAppend(core: Core, leadership: Leadership, member: MemberId, p
     }
     const hasEntries = progress.next <= log.lastIndex;
     if (progress.state === 'probe' ? progress.paused : !hasEntries || progress.isFull) return;
-    let entries = hasEntries ? log.slice(progress.next, log.lastIndex, core.appendBytesMax) : [];
+    let entries = hasEntries ? log.slice(progress.next, log.lastIndex, raft.appendBytesMax) : [];
     // Keep probes small, because an unacknowledged one is soon repeated.
     if (progress.state === 'probe' && totalPayloadBytes(entries) > probeBytesMax) entries = [];
-    sendAppend(core, leadership, member, progress, entries);
+    sendAppend(raft, leadership, member, progress, entries);
     progress.sentEntries(entries.at(-1)?.index ?? progress.next - 1, totalPayloadBytes(entries));
   }
 }
 
 function sendAppend(
-  core: Core,
+  raft: RaftState,
   leadership: Leadership,
   to: MemberId,
   progress: Progress,
   entries: readonly Entry[],
 ): void {
   const prevIndex = progress.next - 1;
-  const prevTerm = core.log.term(prevIndex);
+  const prevTerm = raft.log.term(prevIndex);
   assert(prevTerm !== undefined, 'R9: the entry before an append must be in the log');
-  const { id: from, term, commit } = core;
+  const { id: from, term, commit } = raft;
   const round = leadership.newestRound;
-  core.send({ type: 'append', from, to, term, prevIndex, prevTerm, entries, commit, round });
+  raft.send({ type: 'append', from, to, term, prevIndex, prevTerm, entries, commit, round });
   progress.sentCommit = Math.max(progress.sentCommit, Math.min(commit, prevIndex + entries.length));
 }
 
-function sendHeartbeat(core: Core, leadership: Leadership, to: MemberId, progress: Progress): void {
-  const commit = Math.min(core.commit, progress.match);
-  core.send({ type: 'heartbeat', from: core.id, to, term: core.term, commit, round: leadership.newestRound });
+function sendHeartbeat(raft: RaftState, leadership: Leadership, to: MemberId, progress: Progress): void {
+  const commit = Math.min(raft.commit, progress.match);
+  raft.send({ type: 'heartbeat', from: raft.id, to, term: raft.term, commit, round: leadership.newestRound });
   progress.sentCommit = Math.max(progress.sentCommit, commit);
   progress.sentRound = leadership.newestRound;
 }

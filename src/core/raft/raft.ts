@@ -8,7 +8,7 @@
  * 2. Call `takeReady`, then send its messages, start its WAL write and apply its committed entries.
  * 3. Call `persisted` when that write has been synced.
  *
- * `Core` holds the state. The rules are functions over it:
+ * `RaftState` holds the state. The rules are functions over it:
  *
  * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
  * - `leader.ts`, `progress.ts`: proposals, flow control and the commit index.
@@ -33,7 +33,6 @@
  */
 import { assert, unreachable } from '../../base/assert.ts';
 import type { Configuration } from './confchange/membership.ts';
-import { Core } from './core.ts';
 import {
   handleLeaderUnreachable,
   handlePreVote,
@@ -69,6 +68,7 @@ import {
   tickLeader,
 } from './leader.ts';
 import type { Message, SnapshotHeader } from './message.ts';
+import { RaftState } from './raft-state.ts';
 import {
   beginRound,
   handleRoundReply,
@@ -93,131 +93,131 @@ import type {
 import { validateMessage } from './validate.ts';
 
 export class Raft {
-  readonly #core: Core;
+  readonly #state: RaftState;
 
   /** Restores the state read from disk. Asserts that the log, the backend and the hard state are consistent (R13). */
   constructor(options: RaftOptions, restored: RaftInitialState) {
-    this.#core = new Core(options, restored);
+    this.#state = new RaftState(options, restored);
   }
 
   get id(): MemberId {
-    return this.#core.id;
+    return this.#state.id;
   }
   get role(): Role {
-    return this.#core.role;
+    return this.#state.role;
   }
   get term(): Term {
-    return this.#core.term;
+    return this.#state.term;
   }
   /** The known leader of our term, or `NO_MEMBER`. */
   get leader(): MemberId {
-    return this.#core.leader;
+    return this.#state.leader;
   }
   get commit(): Index {
-    return this.#core.commit;
+    return this.#state.commit;
   }
   /**
    * The commit index that this member will reach without a further message, once its own log is durable. A follower
    * commits what is on both its own disk and the leader's (`follower-commit.ts`).
    */
   get expectedCommit(): Index {
-    const { commit, leaderDurable, log } = this.#core;
+    const { commit, leaderDurable, log } = this.#state;
     return Math.max(commit, Math.min(leaderDurable, log.lastIndex));
   }
   get lastIndex(): Index {
-    return this.#core.log.lastIndex;
+    return this.#state.log.lastIndex;
   }
   /** The last compacted entry. */
   get base(): LogBase {
-    return this.#core.log.base;
+    return this.#state.log.base;
   }
   /** The term of the entry at `index`, from the base to the last; undefined elsewhere. */
   termAt(index: Index): Term | undefined {
-    return this.#core.log.term(index);
+    return this.#state.log.term(index);
   }
   /** Last log index on our disk. */
   get persistedIndex(): Index {
-    return this.#core.log.persisted;
+    return this.#state.log.persisted;
   }
   /** The last index returned in `Ready.committed` or covered by an installed snapshot. */
   get applying(): Index {
-    return this.#core.applying;
+    return this.#state.applying;
   }
   /** The configuration of the latest appended configuration entry (R10). */
   get configuration(): Configuration {
-    return this.#core.configuration;
+    return this.#state.configuration;
   }
   /** Whether the applied state is lost or invalid. */
   get needsSnapshot(): boolean {
-    return this.#core.needsSnapshot;
+    return this.#state.needsSnapshot;
   }
   /** Whether a WAL write or a snapshot installation is in flight. */
   get writeOutstanding(): boolean {
-    return this.#core.writeOutstanding;
+    return this.#state.writeOutstanding;
   }
   /** Whether this member is the leader and has committed an entry of its term. */
   get ownTermCommitted(): boolean {
-    return this.#core.ownTermCommitted;
+    return this.#state.ownTermCommitted;
   }
   get leadTransferee(): MemberId {
-    return this.#core.leadership?.leadTransferee ?? NO_MEMBER;
+    return this.#state.leadership?.leadTransferee ?? NO_MEMBER;
   }
 
   /** How often a follower has resumed replication after a silence during this leadership. */
   get rejoinCount(): number {
-    return this.#core.leadership?.rejoinCount ?? 0;
+    return this.#state.leadership?.rejoinCount ?? 0;
   }
 
   tick(): void {
-    const core = this.#core;
-    if (core.writeOutstanding) core.writeTicks++;
-    if (core.leadership !== undefined) tickLeader(core, core.leadership);
+    const state = this.#state;
+    if (state.writeOutstanding) state.writeTicks++;
+    if (state.leadership !== undefined) tickLeader(state, state.leadership);
     else {
-      tickElection(core);
-      tickReadIndex(core);
+      tickElection(state);
+      tickReadIndex(state);
     }
   }
 
   /** Handles a peer's message. Messages that no correct peer can send are dropped (see `takeInvalid`). */
   step(message: Message): void {
-    const core = this.#core;
-    if (core.isHalted) return;
-    const rejection = validateMessage(message, core.id);
-    if (rejection !== undefined) core.dropInvalid('malformed', message.from, rejection);
+    const state = this.#state;
+    if (state.isHalted) return;
+    const rejection = validateMessage(message, state.id);
+    if (rejection !== undefined) state.dropInvalid('malformed', message.from, rejection);
     else if (this.#handleTerm(message)) this.#dispatch(message);
   }
 
   /** Counts a message that the node has dropped because of its contents, which are opaque to Raft. */
   reportInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
-    this.#core.dropInvalid(kind, from, reason);
+    this.#state.dropInvalid(kind, from, reason);
   }
 
   /** Reports a snapshot whose contents do not continue our state. */
   reportSnapshotConflict(header: SnapshotHeader, reason: string): void {
-    reportSnapshotConflict(this.#core, header, reason);
+    reportSnapshotConflict(this.#state, header, reason);
   }
 
   /** Takes the next report of a dropped message, if there is one. */
   takeInvalid(): InvalidMessage | undefined {
-    return this.#core.invalid.shift();
+    return this.#state.invalid.shift();
   }
 
   /** Leaves the protocol for good, because our history has diverged (R17). Committed entries are still applied. */
   halt(): void {
-    const core = this.#core;
-    core.becomeFollower(core.term, NO_MEMBER);
-    core.isHalted = true;
+    const state = this.#state;
+    state.becomeFollower(state.term, NO_MEMBER);
+    state.isHalted = true;
   }
 
   get isHalted(): boolean {
-    return this.#core.isHalted;
+    return this.#state.isHalted;
   }
 
   /** Reports that the connection to `member` broke. This is only a hint: an election still requires a pre-vote. */
   reportUnreachable(member: MemberId): void {
-    const core = this.#core;
-    if (core.leadership !== undefined) handleFollowerUnreachable(core.leadership, member);
-    else if (core.leader === member) handleLeaderUnreachable(core);
+    const state = this.#state;
+    if (state.leadership !== undefined) handleFollowerUnreachable(state.leadership, member);
+    else if (state.leader === member) handleLeaderUnreachable(state);
   }
 
   /**
@@ -225,12 +225,12 @@ export class Raft {
    * entry may still fail to commit.
    */
   propose(kind: EntryKind, payload: Uint8Array): ProposeResult {
-    return propose(this.#core, kind, payload);
+    return propose(this.#state, kind, payload);
   }
 
   /** Keeps followers from committing the entries that were just proposed before the leader has. */
   requireLeaderCommit(): void {
-    const { leadership, log } = this.#core;
+    const { leadership, log } = this.#state;
     if (leadership !== undefined) leadership.leaderCommitIndex = log.lastIndex;
   }
 
@@ -239,26 +239,26 @@ export class Raft {
    * undefined if no leader is known.
    */
   readIndex(): number | undefined {
-    return requestReadIndex(this.#core);
+    return requestReadIndex(this.#state);
   }
 
   /** The read index for a request that `from` sent in our term, if this member leads and that request confirms it. */
   readIndexWithoutRound(from: MemberId): Index | undefined {
-    return readIndexWithoutRound(this.#core, from);
+    return readIndexWithoutRound(this.#state, from);
   }
 
   /** Reports that the outstanding `Ready.write` has been synced. */
   persisted(): void {
-    const core = this.#core;
-    core.finishWrite();
-    maybeCountOwnVote(core);
-    if (core.leadership !== undefined) maybeCommit(core, core.leadership);
-    else maybeCommitOnFollower(core);
+    const state = this.#state;
+    state.finishWrite();
+    maybeCountOwnVote(state);
+    if (state.leadership !== undefined) maybeCommit(state, state.leadership);
+    else maybeCommitOnFollower(state);
   }
 
   /** Drops the entries up to `upTo` from memory. They must be applied and stored in the backend. */
   compact(upTo: Index): void {
-    const { log, configurations, applying } = this.#core;
+    const { log, configurations, applying } = this.#state;
     if (upTo <= log.base.index) return;
     assert(upTo <= applying, 'S1: compaction must not go beyond the applied index');
     const term = log.term(upTo);
@@ -269,7 +269,7 @@ export class Raft {
 
   /** The lowest index, not below the base, followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
-    return this.#core.log.indexBeforeTail(entriesMax, bytesMax);
+    return this.#state.log.indexBeforeTail(entriesMax, bytesMax);
   }
 
   /**
@@ -278,17 +278,17 @@ export class Raft {
    * writes until `finishInstall`.
    */
   beginInstall(header: SnapshotHeader): WriteGroup | undefined {
-    return beginInstall(this.#core, header);
+    return beginInstall(this.#state, header);
   }
 
   /** Reports that the snapshot and the log returned by `beginInstall` are durable. */
   finishInstall(): void {
-    finishInstall(this.#core);
+    finishInstall(this.#state);
   }
 
   /** Whether another member could send us a snapshot, if necessary after taking over leadership. */
   get peerHasState(): boolean {
-    return peerHasState(this.#core);
+    return peerHasState(this.#state);
   }
 
   /**
@@ -296,144 +296,146 @@ export class Raft {
    * applied entries.
    */
   discardState(): void {
-    discardState(this.#core);
+    discardState(this.#state);
   }
 
   /** Reports the result of sending a snapshot requested in `Ready.snapshotsWanted`. `index` is the snapshot's index. */
   reportSnapshot(to: MemberId, index: Index, ok: boolean): void {
-    reportSnapshot(this.#core, to, index, ok);
+    reportSnapshot(this.#state, to, index, ok);
   }
 
   /** Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if it cannot start. */
   transferLeader(target: MemberId): boolean {
-    return beginTransfer(this.#core, target);
+    return beginTransfer(this.#state, target);
   }
 
   /** Gives up leadership without naming a successor. */
   stepDown(): void {
-    const core = this.#core;
-    if (core.leadership !== undefined) core.becomeFollower(core.term, NO_MEMBER);
+    const state = this.#state;
+    if (state.leadership !== undefined) state.becomeFollower(state.term, NO_MEMBER);
   }
 
   /** The payload bytes of the leader's uncommitted entries; 0 on other members. */
   get uncommittedBytes(): number {
-    return this.#core.leadership?.uncommittedBytes ?? 0;
+    return this.#state.leadership?.uncommittedBytes ?? 0;
   }
 
   /** Whether a leadership transfer began the current term. */
   get isTransferTerm(): boolean {
-    return this.#core.transferTerm === this.term;
+    return this.#state.transferTerm === this.term;
   }
 
   /** Whether this member leads, and the follower acknowledges no entries because it is silent or awaits a snapshot. */
   isStalled(member: MemberId): boolean {
-    const progress = this.#core.leadership?.followers.get(member);
-    return progress !== undefined && (progress.state === 'snapshot' || progress.silentTicks > this.#core.electionTicks);
+    const progress = this.#state.leadership?.followers.get(member);
+    return (
+      progress !== undefined && (progress.state === 'snapshot' || progress.silentTicks > this.#state.electionTicks)
+    );
   }
 
   /** Sets the members that get only heartbeats while this member leads, because they have no space for entries. */
   pauseReplication(members: readonly MemberId[]): void {
-    this.#core.pausedFollowers = members;
+    this.#state.pausedFollowers = members;
   }
 
   isReplicationPaused(member: MemberId): boolean {
-    return this.#core.pausedFollowers.includes(member);
+    return this.#state.pausedFollowers.includes(member);
   }
 
   /** Records, on the leader, whether a follower is too slow to be a good transferee. */
   markSlow(member: MemberId, isSlow: boolean): void {
-    const progress = this.#core.leadership?.followers.get(member);
+    const progress = this.#state.leadership?.followers.get(member);
     if (progress !== undefined) progress.isSlow = isSlow;
   }
 
   /** Whether the next `takeReady` has committed entries to return. */
   get hasCommitted(): boolean {
-    return this.#core.hasCommitted;
+    return this.#state.hasCommitted;
   }
 
   /** The number of committed entries that are on the local disk and have yet to be given to the node. */
   get applyBacklog(): number {
-    const { commit, log, applying } = this.#core;
+    const { commit, log, applying } = this.#state;
     return Math.max(0, Math.min(commit, log.persisted) - applying);
   }
 
   /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per turn. */
   takeReady(mayApply = true): Ready | undefined {
-    const core = this.#core;
-    const roundsLost = takeTicketsLost(core.tickets);
-    beginRound(core);
-    if (core.leadership !== undefined) broadcastAppend(core, core.leadership);
-    const readState = core.tickets.confirmed;
-    core.tickets.confirmed = undefined;
-    const messages = core.takeMessages();
-    const write = core.takeWrite();
-    const committed = mayApply ? core.takeCommitted() : [];
-    const snapshotsWanted = core.leadership === undefined ? [] : takeSnapshotsWanted(core, core.leadership);
-    assertInvariants(core);
+    const state = this.#state;
+    const roundsLost = takeTicketsLost(state.tickets);
+    beginRound(state);
+    if (state.leadership !== undefined) broadcastAppend(state, state.leadership);
+    const readState = state.tickets.confirmed;
+    state.tickets.confirmed = undefined;
+    const messages = state.takeMessages();
+    const write = state.takeWrite();
+    const committed = mayApply ? state.takeCommitted() : [];
+    const snapshotsWanted = state.leadership === undefined ? [] : takeSnapshotsWanted(state, state.leadership);
+    assertInvariants(state);
     const hasWork = messages.length + committed.length + snapshotsWanted.length > 0;
     if (!hasWork && write === undefined && readState === undefined && !roundsLost) return undefined;
     return { messages, write, committed, readState, roundsLost, snapshotsWanted };
   }
 
   status(): RaftStatus {
-    return getStatus(this.#core);
+    return getStatus(this.#state);
   }
 
   /** Adopts a newer term, and responds to an older one with ours (Raft thesis §3.3). Returns whether to continue. */
   #handleTerm(message: Message): boolean {
-    const core = this.#core;
+    const state = this.#state;
     // A pre-vote names a future term; neither the request nor a grant changes any member's term.
     if (message.type === 'preVote' || (message.type === 'preVoteReply' && message.granted)) return true;
-    if (message.term > core.term) {
-      if (message.type === 'vote' && !message.transfer && hasActiveLeader(core)) return false;
-      if (message.type === 'vote' && message.transfer) core.transferTerm = message.term;
-      core.becomeFollower(message.term, NO_MEMBER);
-    } else if (message.term < core.term) {
-      respondToStaleTerm(core, message);
+    if (message.term > state.term) {
+      if (message.type === 'vote' && !message.transfer && hasActiveLeader(state)) return false;
+      if (message.type === 'vote' && message.transfer) state.transferTerm = message.term;
+      state.becomeFollower(message.term, NO_MEMBER);
+    } else if (message.term < state.term) {
+      respondToStaleTerm(state, message);
       return false;
     }
     return true;
   }
 
   #dispatch(message: Message): void {
-    const core = this.#core;
-    const { leadership } = core;
+    const state = this.#state;
+    const { leadership } = state;
     switch (message.type) {
       case 'preVote':
-        handlePreVote(core, message);
+        handlePreVote(state, message);
         break;
       case 'preVoteReply':
-        handlePreVoteReply(core, message);
+        handlePreVoteReply(state, message);
         break;
       case 'vote':
-        handleVote(core, message);
+        handleVote(state, message);
         break;
       case 'voteReply':
-        handleVoteReply(core, message);
+        handleVoteReply(state, message);
         break;
       case 'append':
-        handleAppendEntries(core, message);
+        handleAppendEntries(state, message);
         break;
       case 'appendReply':
-        if (leadership !== undefined) handleAppendReply(core, leadership, message);
+        if (leadership !== undefined) handleAppendReply(state, leadership, message);
         break;
       case 'heartbeat':
-        handleHeartbeat(core, message);
+        handleHeartbeat(state, message);
         break;
       case 'heartbeatReply':
-        if (leadership !== undefined) handleHeartbeatReply(core, leadership, message);
+        if (leadership !== undefined) handleHeartbeatReply(state, leadership, message);
         break;
       case 'durableIndex':
-        handleDurableIndex(core, message);
+        handleDurableIndex(state, message);
         break;
       case 'timeoutNow':
-        handleTimeoutNow(core, message);
+        handleTimeoutNow(state, message);
         break;
       case 'roundRequest':
-        handleRoundRequest(core, message);
+        handleRoundRequest(state, message);
         break;
       case 'roundReply':
-        handleRoundReply(core, message);
+        handleRoundReply(state, message);
         break;
       default:
         unreachable(message);

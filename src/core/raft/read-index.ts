@@ -14,15 +14,15 @@
  */
 import { assert } from '../../base/assert.ts';
 import { findTermConflict } from './conflict.ts';
-import type { Core, Leadership, ReadTickets, RoundInFlight } from './core.ts';
 import { type Index, type MemberId, NO_MEMBER } from './entry.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
 import { hasQuorum, isQuorumOfTwo, isVoter } from './quorum.ts';
+import type { Leadership, RaftState, ReadTickets, RoundInFlight } from './raft-state.ts';
 
 /** Issues a ticket for a round that begins after this call; undefined without a known leader. */
-export function requestReadIndex(core: Core): number | undefined {
-  if (core.leader === NO_MEMBER) return undefined;
-  const { tickets } = core;
+export function requestReadIndex(raft: RaftState): number | undefined {
+  if (raft.leader === NO_MEMBER) return undefined;
+  const { tickets } = raft;
   tickets.waiting = ++tickets.last;
   return tickets.waiting;
 }
@@ -39,24 +39,24 @@ export function takeTicketsLost(tickets: ReadTickets): boolean {
 }
 
 /** Begins the next round if requests are waiting and no round is in flight. `broadcastAppend` sends its heartbeats. */
-export function beginRound(core: Core): void {
-  const { leadership, tickets } = core;
+export function beginRound(raft: RaftState): void {
+  const { leadership, tickets } = raft;
   if (leadership === undefined) {
     if (tickets.waiting > 0 && tickets.inFlight === 0) {
       tickets.inFlight = tickets.waiting;
       tickets.waiting = 0;
       tickets.firstContext = tickets.context + 1;
-      tickets.commitAtRequest = core.commit;
-      sendRoundRequest(core);
+      tickets.commitAtRequest = raft.commit;
+      sendRoundRequest(raft);
     }
     return;
   }
   if (leadership.round !== undefined || (tickets.waiting === 0 && leadership.pendingRequests.size === 0)) return;
   // Before an entry of our own term is committed, the commit index may be too low (Raft thesis §6.4).
-  if (!core.ownTermCommitted) return;
+  if (!raft.ownTermCommitted) return;
   leadership.round = {
     number: ++leadership.newestRound,
-    index: currentReadIndex(core, leadership),
+    index: currentReadIndex(raft, leadership),
     upTo: tickets.waiting,
     requests: leadership.pendingRequests,
     acks: new Set(),
@@ -64,27 +64,27 @@ export function beginRound(core: Core): void {
   leadership.pendingRequests = new Map();
   tickets.inFlight = tickets.waiting;
   tickets.waiting = 0;
-  maybeCompleteRound(core, leadership.round);
+  maybeCompleteRound(raft, leadership.round);
 }
 
 /** The highest index that any member can have committed in this term. A follower may be ahead of the leader. */
-function currentReadIndex(core: Core, leadership: Leadership): Index {
-  return Math.max(core.commit, leadership.announced);
+function currentReadIndex(raft: RaftState, leadership: Leadership): Index {
+  return Math.max(raft.commit, leadership.announced);
 }
 
 /** Records a response of the current term that echoes `round`. */
-export function receiveAck(core: Core, from: MemberId, round: number): void {
-  const current = core.leadership?.round;
-  if (current === undefined || round < current.number || !isVoter(core.configuration, from)) return;
+export function receiveAck(raft: RaftState, from: MemberId, round: number): void {
+  const current = raft.leadership?.round;
+  if (current === undefined || round < current.number || !isVoter(raft.configuration, from)) return;
   current.acks.add(from);
-  maybeCompleteRound(core, current);
+  maybeCompleteRound(raft, current);
 }
 
 /** Repeats a follower's request under a new context after two heartbeat intervals without a response. */
-export function tickReadIndex(core: Core): void {
-  const { tickets } = core;
-  if (core.leadership !== undefined || tickets.inFlight === 0) return;
-  if (++tickets.requestElapsed >= 2 * core.heartbeatTicks) sendRoundRequest(core);
+export function tickReadIndex(raft: RaftState): void {
+  const { tickets } = raft;
+  if (raft.leadership !== undefined || tickets.inFlight === 0) return;
+  if (++tickets.requestElapsed >= 2 * raft.heartbeatTicks) sendRoundRequest(raft);
 }
 
 /**
@@ -92,17 +92,17 @@ export function tickReadIndex(core: Core): void {
  * request proves that its sender was still in this term after its clients' requests arrived, which is enough if the two
  * members are a quorum.
  */
-export function readIndexWithoutRound(core: Core, from: MemberId): Index | undefined {
-  const { leadership } = core;
-  if (leadership?.followers.has(from) !== true || !core.ownTermCommitted) return undefined;
-  return isQuorumOfTwo(core.configuration, core.id, from) ? currentReadIndex(core, leadership) : undefined;
+export function readIndexWithoutRound(raft: RaftState, from: MemberId): Index | undefined {
+  const { leadership } = raft;
+  if (leadership?.followers.has(from) !== true || !raft.ownTermCommitted) return undefined;
+  return isQuorumOfTwo(raft.configuration, raft.id, from) ? currentReadIndex(raft, leadership) : undefined;
 }
 
 /** Responds to a follower's request, or queues it for a round. It replaces an older one whose round has not begun. */
-export function handleRoundRequest(core: Core, { from, boot, context }: RoundRequest): void {
-  const index = readIndexWithoutRound(core, from);
-  if (index === undefined) core.leadership?.pendingRequests.set(from, { boot, context });
-  else core.send({ type: 'roundReply', from: core.id, to: from, term: core.term, boot, context, index });
+export function handleRoundRequest(raft: RaftState, { from, boot, context }: RoundRequest): void {
+  const index = readIndexWithoutRound(raft, from);
+  if (index === undefined) raft.leadership?.pendingRequests.set(from, { boot, context });
+  else raft.send({ type: 'roundReply', from: raft.id, to: from, term: raft.term, boot, context, index });
 }
 
 /**
@@ -110,41 +110,41 @@ export function handleRoundRequest(core: Core, { from, boot, context }: RoundReq
  * to arrive before the read is served, so our history is checked here. The entry at the read index has the leader's
  * term.
  */
-export function handleRoundReply(core: Core, message: RoundReply): void {
-  const { tickets } = core;
-  if (message.from !== core.leader || message.boot !== core.boot || tickets.inFlight === 0) return;
+export function handleRoundReply(raft: RaftState, message: RoundReply): void {
+  const { tickets } = raft;
+  if (message.from !== raft.leader || message.boot !== raft.boot || tickets.inFlight === 0) return;
   if (message.context < tickets.firstContext || message.context > tickets.context) return;
   const conflict =
     message.index < tickets.commitAtRequest
       ? `the leader's read index is ${message.index}, but this member has committed up to ${tickets.commitAtRequest}`
-      : findTermConflict(core, message.index, message.term);
+      : findTermConflict(raft, message.index, message.term);
   if (conflict !== undefined) {
-    core.dropInvalid('conflict', message.from, conflict);
+    raft.dropInvalid('conflict', message.from, conflict);
     return;
   }
   tickets.confirmed = { upTo: tickets.inFlight, index: message.index, term: message.term };
   tickets.inFlight = 0;
 }
 
-function sendRoundRequest(core: Core): void {
-  const { tickets, leader, id, term, boot } = core;
+function sendRoundRequest(raft: RaftState): void {
+  const { tickets, leader, id, term, boot } = raft;
   assert(leader !== NO_MEMBER && leader !== id, 'R12: a round request must go to another member that leads');
   tickets.context++;
   tickets.requestElapsed = 0;
-  core.send({ type: 'roundRequest', from: id, to: leader, term, boot, context: tickets.context });
+  raft.send({ type: 'roundRequest', from: id, to: leader, term, boot, context: tickets.context });
 }
 
 /** Confirms all requests of the round if a quorum, including this member, has acknowledged it. */
-export function maybeCompleteRound(core: Core, round: RoundInFlight): void {
-  const { leadership, tickets, id, term } = core;
+export function maybeCompleteRound(raft: RaftState, round: RoundInFlight): void {
+  const { leadership, tickets, id, term } = raft;
   assert(leadership?.round === round, 'R12: the round must be the one in flight');
-  if (!hasQuorum(core.configuration, (voter) => voter === id || round.acks.has(voter))) return;
+  if (!hasQuorum(raft.configuration, (voter) => voter === id || round.acks.has(voter))) return;
   leadership.round = undefined;
   if (round.upTo > 0) {
     tickets.confirmed = { upTo: round.upTo, index: round.index, term };
     tickets.inFlight = 0;
   }
   for (const [to, { boot, context }] of round.requests) {
-    core.send({ type: 'roundReply', from: id, to, term, boot, context, index: round.index });
+    raft.send({ type: 'roundReply', from: id, to, term, boot, context, index: round.index });
   }
 }

@@ -4,10 +4,10 @@
  */
 
 import type { Configuration, Membership } from './confchange/membership.ts';
-import type { Core } from './core.ts';
 import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from './entry.ts';
 import { canChangeConfiguration } from './leader.ts';
 import type { Progress, ProgressState, SnapshotStreamState } from './progress.ts';
+import type { RaftState } from './raft-state.ts';
 import { canTakeOver } from './transfer.ts';
 import type { Role } from './types.ts';
 
@@ -69,10 +69,10 @@ export interface RaftStatus {
   readonly followers: readonly FollowerStatus[];
 }
 
-export function getStatus(core: Core): RaftStatus {
-  const { log, leadership } = core;
+export function getStatus(raft: RaftState): RaftStatus {
+  const { log, leadership } = raft;
   const syncGoal = leadership?.syncGoals[0] ?? 0;
-  const isHealthy = (progress: Progress): boolean => progress.hasResponded && canTakeOver(core, progress);
+  const isHealthy = (progress: Progress): boolean => progress.hasResponded && canTakeOver(raft, progress);
   const followers = [...(leadership?.followers ?? [])].map(([member, progress]) => ({
     member,
     state: progress.state,
@@ -84,33 +84,33 @@ export function getStatus(core: Core): RaftStatus {
     stream: progress.stream,
     needsSnapshot: progress.needsSnapshot,
     isHealthy: isHealthy(progress),
-    isHealthUnknown: !progress.hasResponded && progress.silentTicks <= core.electionTicks,
+    isHealthUnknown: !progress.hasResponded && progress.silentTicks <= raft.electionTicks,
     isInSync: isHealthy(progress) && progress.match >= syncGoal,
   }));
   return {
-    id: core.id,
-    role: core.role,
-    term: core.term,
-    vote: core.vote,
-    leader: core.leader,
-    commit: core.commit,
-    applying: core.applying,
+    id: raft.id,
+    role: raft.role,
+    term: raft.term,
+    vote: raft.vote,
+    leader: raft.leader,
+    commit: raft.commit,
+    applying: raft.applying,
     base: log.base,
     lastIndex: log.lastIndex,
     lastTerm: log.lastTerm,
     persistedIndex: log.persisted,
-    configuration: core.configuration,
-    configurationIndex: core.configurations.latestIndex,
-    membership: core.configurations.latestMembership,
-    canChangeConfiguration: canChangeConfiguration(core),
-    writeOutstanding: core.writeOutstanding,
-    needsSnapshot: core.needsSnapshot,
-    installing: core.installing !== undefined,
+    configuration: raft.configuration,
+    configurationIndex: raft.configurations.latestIndex,
+    membership: raft.configurations.latestMembership,
+    canChangeConfiguration: canChangeConfiguration(raft),
+    writeOutstanding: raft.writeOutstanding,
+    needsSnapshot: raft.needsSnapshot,
+    installing: raft.installing !== undefined,
     leadTransferee: leadership?.leadTransferee ?? NO_MEMBER,
     uncommittedBytes: leadership?.uncommittedBytes ?? 0,
-    pendingMessages: core.pendingMessageCount,
-    invalidMessages: core.invalidMessages,
-    lastInvalidReason: core.lastInvalidReason,
+    pendingMessages: raft.pendingMessageCount,
+    invalidMessages: raft.invalidMessages,
+    lastInvalidReason: raft.lastInvalidReason,
     followers: followers.sort((a, b) => (a.member < b.member ? -1 : 1)),
   };
 }

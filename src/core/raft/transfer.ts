@@ -4,35 +4,35 @@
  * transfer itself, unless all followers are slow too. Invariants: R14 (no commands during leadership transfer).
  */
 
-import type { Core, Leadership } from './core.ts';
 import { type MemberId, NO_MEMBER } from './entry.ts';
 import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
+import type { Leadership, RaftState } from './raft-state.ts';
 
 /**
  * Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if this member is not the
  * leader or the target cannot take over.
  */
-export function beginTransfer(core: Core, target: MemberId): boolean {
-  const { leadership } = core;
+export function beginTransfer(raft: RaftState, target: MemberId): boolean {
+  const { leadership } = raft;
   if (leadership === undefined) return false;
   if (leadership.leadTransferee !== NO_MEMBER) return target === NO_MEMBER || target === leadership.leadTransferee;
-  const transferee = target === NO_MEMBER ? pickTransferee(core, leadership) : target;
-  if (transferee === undefined || transferee === core.id || !isVoter(core.configuration, transferee)) return false;
+  const transferee = target === NO_MEMBER ? pickTransferee(raft, leadership) : target;
+  if (transferee === undefined || transferee === raft.id || !isVoter(raft.configuration, transferee)) return false;
   const progress = leadership.followers.get(transferee);
-  if (progress === undefined || !canTakeOver(core, progress)) return false;
+  if (progress === undefined || !canTakeOver(raft, progress)) return false;
   leadership.leadTransferee = transferee;
   leadership.transferElapsed = 0;
-  maybeSendTimeoutNow(core);
+  maybeSendTimeoutNow(raft);
   return true;
 }
 
 /** Tells the target to campaign once it holds our whole log. Called when it acknowledges entries and at heartbeats. */
-export function maybeSendTimeoutNow(core: Core): void {
-  const { leadership, id, term } = core;
+export function maybeSendTimeoutNow(raft: RaftState): void {
+  const { leadership, id, term } = raft;
   if (leadership === undefined || leadership.leadTransferee === NO_MEMBER) return;
   const to = leadership.leadTransferee;
-  if (leadership.followers.get(to)?.match === core.log.lastIndex) core.send({ type: 'timeoutNow', from: id, to, term });
+  if (leadership.followers.get(to)?.match === raft.log.lastIndex) raft.send({ type: 'timeoutNow', from: id, to, term });
 }
 
 /**
@@ -40,26 +40,26 @@ export function maybeSendTimeoutNow(core: Core): void {
  * which puts the transferee's log behind ours in case `timeoutNow` was already sent. It also invalidates the lease TTLs
  * sent to the transferee (see `RemainingTtls`).
  */
-export function tickTransfer(core: Core, leadership: Leadership): void {
-  if (leadership.leadTransferee !== NO_MEMBER && ++leadership.transferElapsed >= core.electionTicks) {
+export function tickTransfer(raft: RaftState, leadership: Leadership): void {
+  if (leadership.leadTransferee !== NO_MEMBER && ++leadership.transferElapsed >= raft.electionTicks) {
     leadership.leadTransferee = NO_MEMBER;
-    core.appendEmpty();
-  } else if (core.diskStuck && hasFastSuccessor(core, leadership)) beginTransfer(core, NO_MEMBER);
+    raft.appendEmpty();
+  } else if (raft.diskStuck && hasFastSuccessor(raft, leadership)) beginTransfer(raft, NO_MEMBER);
 }
 
-function hasFastSuccessor(core: Core, leadership: Leadership): boolean {
-  return leadership.followers.get(pickTransferee(core, leadership) ?? NO_MEMBER)?.isSlow === false;
+function hasFastSuccessor(raft: RaftState, leadership: Leadership): boolean {
+  return leadership.followers.get(pickTransferee(raft, leadership) ?? NO_MEMBER)?.isSlow === false;
 }
 
 /** The best follower that can take over. Prefers a working connection, then not being slow, then the longest log. */
-export function pickTransferee(core: Core, leadership: Leadership): MemberId | undefined {
+export function pickTransferee(raft: RaftState, leadership: Leadership): MemberId | undefined {
   let best: MemberId | undefined;
   let bestRank = -1;
   for (const [member, progress] of leadership.followers) {
     const preference = (progress.state === 'replicate' ? 2 : 0) + (progress.isSlow ? 0 : 1);
     // The factor exceeds every match index, so the length of the log only breaks ties.
-    const rank = preference * (core.log.lastIndex + 1) + progress.match;
-    if (!isVoter(core.configuration, member) || !canTakeOver(core, progress) || rank <= bestRank) continue;
+    const rank = preference * (raft.log.lastIndex + 1) + progress.match;
+    if (!isVoter(raft.configuration, member) || !canTakeOver(raft, progress) || rank <= bestRank) continue;
     best = member;
     bestRank = rank;
   }
@@ -67,6 +67,6 @@ export function pickTransferee(core: Core, leadership: Leadership): MemberId | u
 }
 
 /** Whether the follower is alive and needs no snapshot. */
-export function canTakeOver(core: Core, progress: Progress): boolean {
-  return progress.silentTicks <= core.electionTicks && !progress.needsSnapshot && progress.state !== 'snapshot';
+export function canTakeOver(raft: RaftState, progress: Progress): boolean {
+  return progress.silentTicks <= raft.electionTicks && !progress.needsSnapshot && progress.state !== 'snapshot';
 }

@@ -47,7 +47,7 @@ export const corruptionMutants: readonly Mutant[] = [
     id: 'Q5',
     what: 'a member that discarded its state accepts a snapshot below its applied index',
     edits: [
-      edit('src/core/raft/snapshot.ts', '  if (core.needsSnapshot && index < core.applying) return undefined;\n', ''),
+      edit('src/core/raft/snapshot.ts', '  if (raft.needsSnapshot && index < raft.applying) return undefined;\n', ''),
     ],
     caughtBy: ['R11', 'R5'],
     searches: ['sim:states'],

@@ -59,7 +59,7 @@ export const healthMutants: readonly Mutant[] = [
     'a leader with a stuck write transfers leadership to equally slow followers',
     'scenario:all-slow',
     'src/core/raft/transfer.ts',
-    ' && hasFastSuccessor(core, leadership)',
+    ' && hasFastSuccessor(raft, leadership)',
     '',
   ),
   mutant(

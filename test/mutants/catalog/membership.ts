@@ -9,7 +9,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     id: 'M13',
     what: 'a leader changes the members before an entry of its own term is committed',
-    edits: [edit(leader, 'return core.ownTermCommitted && core.conf', "return core.role === 'leader' && core.conf")],
+    edits: [edit(leader, 'return raft.ownTermCommitted && raft.conf', "return raft.role === 'leader' && raft.conf")],
     caughtBy: ['R15', 'R4', 'R5', 'R7', 'S1'],
     searches: ['changes'],
   },
@@ -32,8 +32,8 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       edit(
         leader,
-        'core.ownTermCommitted && core.configurations.latestIndex <= core.commit;',
-        'core.ownTermCommitted;',
+        'raft.ownTermCommitted && raft.configurations.latestIndex <= raft.commit;',
+        'raft.ownTermCommitted;',
       ),
     ],
     caughtBy: ['R15', 'R4', 'R5', 'R7', 'S1'],
@@ -42,7 +42,7 @@ export const membershipMutants: readonly Mutant[] = [
   {
     id: 'M58',
     what: 'a configuration stays active after its entry is truncated',
-    edits: [edit('src/core/raft/core.ts', '      this.configurations.truncateFrom(first.index);\n', '')],
+    edits: [edit('src/core/raft/raft-state.ts', '      this.configurations.truncateFrom(first.index);\n', '')],
     caughtBy: ['R10', 'R15', 'R16', 'R1', 'R4', 'R5', 'R7', 'S1', 'V1'],
     searches: ['changes'],
   },
@@ -57,10 +57,10 @@ export const membershipMutants: readonly Mutant[] = [
     id: 'M53',
     what: 'a leader keeps the followers that it had when it was elected',
     edits: [
-      edit(leader, "  if (kind === 'configuration') switchToConfig(core, leadership, before);\n", ''),
+      edit(leader, "  if (kind === 'configuration') switchToConfig(raft, leadership, before);\n", ''),
       edit(
         'src/core/raft/invariants.ts',
-        'core.leadership.followers.size === voters.length + learners.length - 1',
+        'raft.leadership.followers.size === voters.length + learners.length - 1',
         'voters.length + learners.length > 0',
       ),
     ],
@@ -80,7 +80,7 @@ export const membershipMutants: readonly Mutant[] = [
       edit(
         'src/core/raft/follower.ts',
         'term, round: 0, needsSnapshot: true });',
-        'term, round: 0, needsSnapshot: core.needsSnapshot });',
+        'term, round: 0, needsSnapshot: raft.needsSnapshot });',
       ),
     ],
     caughtBy: ['R16'],

@@ -1,7 +1,7 @@
 /** Classic Raft bugs. Those in membership changes are in `membership.ts`. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const core = 'src/core/raft/core.ts';
+const raftState = 'src/core/raft/raft-state.ts';
 const leader = 'src/core/raft/leader.ts';
 const follower = 'src/core/raft/follower.ts';
 const election = 'src/core/raft/election.ts';
@@ -15,7 +15,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'a vote is sent before term and vote are durable',
     edits: [
       edit(
-        core,
+        raftState,
         durabilityCheck,
         `const early = pending.message.type === 'voteReply';
       if (!early && (pending.hardVersion > this.#hardDurable || pending.requiredIndex > this.log.persisted)) waiting.push(pending);`,
@@ -28,9 +28,9 @@ export const raftMutants: readonly Mutant[] = [
     id: 'M02',
     what: 'term and vote go to disk as two records, one after the other',
     edits: [
-      edit(core, '  #hardDurable = 0;', '  #hardDurable = 0;\n  #termWritten = -1;'),
+      edit(raftState, '  #hardDurable = 0;', '  #hardDurable = 0;\n  #termWritten = -1;'),
       edit(
-        core,
+        raftState,
         'hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;',
         `hardChanged || commit > this.#commitWritten
         ? { term: this.term, vote: this.term === this.#termWritten ? this.vote : NO_MEMBER, commit }
@@ -39,7 +39,7 @@ export const raftMutants: readonly Mutant[] = [
     this.#termWritten = this.term;`,
       ),
       edit(
-        core,
+        raftState,
         '    this.#hardWritten = this.#hardVersion;\n',
         '    this.#hardWritten = voteFollows ? this.#hardVersion - 1 : this.#hardVersion;\n',
       ),
@@ -71,7 +71,7 @@ export const raftMutants: readonly Mutant[] = [
     id: 'M05',
     what: 'a leader commits entries of older terms by counting (Figure 8)',
     edits: [
-      edit(leader, 'if (index <= core.commit || core.log.term(index) !== core.term)', 'if (index <= core.commit)'),
+      edit(leader, 'if (index <= raft.commit || raft.log.term(index) !== raft.term)', 'if (index <= raft.commit)'),
     ],
     caughtBy: ['R8', 'R4'],
     searches: ['raft', 'sim:usual'],
@@ -83,7 +83,7 @@ export const raftMutants: readonly Mutant[] = [
       edit(
         follower,
         'aboveBase.findIndex((entry) => log.term(entry.index) !== entry.term);',
-        'aboveBase.findIndex((entry) => entry.index > core.commit);',
+        'aboveBase.findIndex((entry) => entry.index > raft.commit);',
       ),
     ],
     caughtBy: ['R9', 'R5', 'R7', 'S1', 'R4'],
@@ -95,8 +95,8 @@ export const raftMutants: readonly Mutant[] = [
     edits: [
       edit(
         follower,
-        'core.commitTo(Math.min(message.commit, lastNew));',
-        'core.commitTo(Math.min(message.commit, log.lastIndex));',
+        'raft.commitTo(Math.min(message.commit, lastNew));',
+        'raft.commitTo(Math.min(message.commit, log.lastIndex));',
       ),
     ],
     caughtBy: ['R5', 'R7', 'R4'],
@@ -118,14 +118,14 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M09',
     what: 'a leader counts itself before its own write is on disk',
-    edits: [edit(leader, 'voter === core.id ? core.log.persisted :', 'voter === core.id ? core.log.lastIndex :')],
+    edits: [edit(leader, 'voter === raft.id ? raft.log.persisted :', 'voter === raft.id ? raft.log.lastIndex :')],
     caughtBy: ['R7', 'S1'],
     searches: ['raft', 'sim:usual'],
   },
   {
     id: 'M10',
     what: 'a new leader serves reads before an entry of its term is committed',
-    edits: [edit(readIndex, '  if (!core.ownTermCommitted) return;\n', '')],
+    edits: [edit(readIndex, '  if (!raft.ownTermCommitted) return;\n', '')],
     caughtBy: ['R12', 'K1'],
     searches: ['raft', 'sim:usual'],
   },
@@ -133,12 +133,12 @@ export const raftMutants: readonly Mutant[] = [
     id: 'M10b',
     what: 'a new leader appends no empty entry and serves reads immediately',
     edits: [
-      edit(readIndex, '  if (!core.ownTermCommitted) return;\n', ''),
-      edit(leader, '  core.appendEmpty();\n', ''),
+      edit(readIndex, '  if (!raft.ownTermCommitted) return;\n', ''),
+      edit(leader, '  raft.appendEmpty();\n', ''),
       edit(
         'src/core/raft/invariants.ts',
-        'log.term(core.leadership.termStart) === core.term || core.leadership.termStart <= log.base.index,\n',
-        'core.term > 0,\n',
+        'log.term(raft.leadership.termStart) === raft.term || raft.leadership.termStart <= log.base.index,\n',
+        'raft.term > 0,\n',
       ),
     ],
     caughtBy: ['R12', 'K1', 'V1', 'V2', 'R8'],
@@ -161,7 +161,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M11b',
     what: 'a leader confirms the read of a follower without a round, although the two are not a quorum',
-    edits: [edit(readIndex, 'isQuorumOfTwo(core.configuration, core.id, from) ?', 'from !== core.id ?')],
+    edits: [edit(readIndex, 'isQuorumOfTwo(raft.configuration, raft.id, from) ?', 'from !== raft.id ?')],
     caughtBy: ['R12'],
     searches: ['raft'],
   },
@@ -191,8 +191,8 @@ export const raftMutants: readonly Mutant[] = [
     edits: [
       edit(
         election,
-        'core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;\n  becomePreCandidate(core);',
-        "core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;\n  becomeCandidate(core, 'election');",
+        'raft.electionElapsed < raft.randomizedElectionTimeout || !raft.promotable) return;\n  becomePreCandidate(raft);',
+        "raft.electionElapsed < raft.randomizedElectionTimeout || !raft.promotable) return;\n  becomeCandidate(raft, 'election');",
       ),
     ],
     caughtBy: ['R10', 'V5'],
@@ -204,8 +204,8 @@ export const raftMutants: readonly Mutant[] = [
     edits: [
       edit(
         election,
-        '  core.fastCampaignTicks = core.electionTicks;\n  becomePreCandidate(core);',
-        "  core.fastCampaignTicks = core.electionTicks;\n  becomeCandidate(core, 'election');",
+        '  raft.fastCampaignTicks = raft.electionTicks;\n  becomePreCandidate(raft);',
+        "  raft.fastCampaignTicks = raft.electionTicks;\n  becomeCandidate(raft, 'election');",
       ),
     ],
     caughtBy: ['R10'],
@@ -217,8 +217,8 @@ export const raftMutants: readonly Mutant[] = [
     edits: [
       edit(
         election,
-        '  core.setLeader(NO_MEMBER);\n  if (core.fastCampaignTicks > 0 || !core.promotable) {',
-        '  if (core.term > 0) return;\n  if (core.fastCampaignTicks > 0 || !core.promotable) {',
+        '  raft.setLeader(NO_MEMBER);\n  if (raft.fastCampaignTicks > 0 || !raft.promotable) {',
+        '  if (raft.term > 0) return;\n  if (raft.fastCampaignTicks > 0 || !raft.promotable) {',
       ),
     ],
     caughtBy: ['V11'],
@@ -227,14 +227,14 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M15d',
     what: 'two simultaneous pre-candidates both continue and split the vote',
-    edits: [edit(election, '  if (granted && shouldYieldTo(core, message)) yieldCampaign(core);\n', '')],
+    edits: [edit(election, '  if (granted && shouldYieldTo(raft, message)) yieldCampaign(raft);\n', '')],
     caughtBy: ['V11'],
     searches: ['scenario:leader-dies'],
   },
   {
     id: 'M15e',
     what: 'a flapping connection to the leader starts a pre-vote at every break',
-    edits: [edit(election, '  if (core.fastCampaignTicks > 0 || !core.promotable) {', '  if (!core.promotable) {')],
+    edits: [edit(election, '  if (raft.fastCampaignTicks > 0 || !raft.promotable) {', '  if (!raft.promotable) {')],
     caughtBy: ['V11'],
     searches: ['scenario:link-flaps'],
   },
@@ -244,8 +244,8 @@ export const raftMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/raft/snapshot.ts',
-        '  if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;\n',
-        '  if (core.needsSnapshot && index < log.base.index) return undefined;\n',
+        '  if (raft.needsSnapshot ? index < log.base.index : index <= commit) return undefined;\n',
+        '  if (raft.needsSnapshot && index < log.base.index) return undefined;\n',
       ),
     ],
     caughtBy: ['R11', 'R7', 'R5', 'D1'],

@@ -8,8 +8,8 @@ export const rareMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/raft/follower.ts',
-        'acceptAppend(core, message.from, Math.max(lastNew, core.commit), message.round);',
-        'acceptAppend(core, message.from, Math.max(lastNew, log.lastIndex), message.round);',
+        'acceptAppend(raft, message.from, Math.max(lastNew, raft.commit), message.round);',
+        'acceptAppend(raft, message.from, Math.max(lastNew, log.lastIndex), message.round);',
       ),
     ],
     caughtBy: ['R9', 'R7', 'R5', 'R4', 'R10'],
@@ -44,7 +44,7 @@ export const rareMutants: readonly Mutant[] = [
   {
     id: 'X4',
     what: 'the stored vote is not restored at startup',
-    edits: [edit('src/core/raft/core.ts', 'this.vote = restored.hardState.vote;', 'this.vote = NO_MEMBER;')],
+    edits: [edit('src/core/raft/raft-state.ts', 'this.vote = restored.hardState.vote;', 'this.vote = NO_MEMBER;')],
     caughtBy: ['R1'],
     searches: ['sim:usual'],
   },

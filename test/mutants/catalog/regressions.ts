@@ -35,7 +35,7 @@ export const regressionMutants: readonly Mutant[] = [
       'V2',
       edit(
         'src/core/raft/follower.ts',
-        "      core.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });\n",
+        "      raft.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });\n",
         '',
       ),
     ),

@@ -1,5 +1,5 @@
 /**
- * A member of the Raft simulation: the real Raft core on an in-memory disk. The disk can stall, the process can pause,
+ * A member of the Raft simulation: the real `Raft` on an in-memory disk. The disk can stall, the process can pause,
  * and a crash loses unsynced writes.
  */
 

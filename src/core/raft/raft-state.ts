@@ -131,7 +131,7 @@ interface PendingMessage {
   readonly requiredIndex: Index;
 }
 
-export class Core {
+export class RaftState {
   readonly id: MemberId;
   readonly boot: number;
   readonly electionTicks: number;
