@@ -22,7 +22,7 @@
  *
  * Every write, such as a lease grant, passes through these methods:
  *
- * 1. `#admitCommand` queues it in `Proposals`, where it waits for its outcome.
+ * 1. `#queueCommand` queues it in `Proposals`, where it waits for its outcome.
  * 2. `#submit` has `Proposer` append it to the Raft log. A follower forwards it instead, and the leader receives it in
  *    `#handleDecoded`.
  * 3. `#processReady` sends the entry to the followers and to the WAL.
@@ -232,7 +232,7 @@ export class Node {
   }
 
   /** Queues a client's command, unless this member rejects all requests. */
-  #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: ActiveTime): void {
+  #queueCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: ActiveTime): void {
     const machine = this.#machine;
     const { proposals, rejectReason } = this.#clients;
     if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
@@ -247,7 +247,7 @@ export class Node {
     const { leaderTerm, hasLatestState } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
-      this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
+      this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.hasRoomFor(command, hasLatestState));
       // A term may have to begin with a `skip` command, which raises the revision. Nothing is proposed until it has.
       if (this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting)) {
         this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
@@ -378,7 +378,7 @@ export class Node {
         this.raft.reportUnreachable(input.member);
         break;
       case 'propose':
-        this.#admitCommand(input, nowMs);
+        this.#queueCommand(input, nowMs);
         break;
       case 'barrier':
       case 'leaseQuery':
@@ -431,7 +431,7 @@ export class Node {
   }
 
   #handleMessage(message: PeerMessage, nowMs: ActiveTime): void {
-    if (!this.health.admit(message)) return;
+    if (!this.health.shouldAccept(message)) return;
     switch (message.type) {
       case 'health':
         this.health.receive(message, this.#applier.busy);
@@ -467,7 +467,7 @@ export class Node {
       if (message.type === 'append') this.raft.step(message);
       else if (!this.rejectsClients) {
         const { leaderTerm, hasLatestState } = this.#leaderTasks;
-        const noSpace = (command: Command): boolean => !this.space.admit(command, hasLatestState);
+        const noSpace = (command: Command): boolean => !this.space.hasRoomFor(command, hasLatestState);
         for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands)) {
           this.#ports.peers.send(message.from, rejection);
         }

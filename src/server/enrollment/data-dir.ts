@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { baseDataFormat } from '../../base/data-format.ts';
 import { shell } from '../../base/shell.ts';
-import { type Admission, Newcomer } from '../../core/node/enrollment/newcomer.ts';
+import { type Enrollment, Newcomer } from '../../core/node/enrollment/newcomer.ts';
 import { emptyLog, initialLog } from '../../core/raft/confchange/bootstrap.ts';
 import {
   dataFormatOfEntries,
@@ -77,9 +77,9 @@ export async function enrollUnlessUsable(
     const binding = toBinding(file.contents.member, config.name);
     const contents = await classifyContents(paths, binding, found);
     if (contents.type !== 'usable') {
-      const admission = await watch.during(stop, (signal) => enrollNewcomer(options, paths, contents, signal));
-      if (admission === 'removed') return admission;
-      await replaceMember(options, paths, admission, binding);
+      const enrollment = await watch.during(stop, (signal) => enrollNewcomer(options, paths, contents, signal));
+      if (enrollment === 'removed') return enrollment;
+      await replaceMember(options, paths, enrollment, binding);
     }
     await deleteFoundingId(paths);
     return contents.type === 'usable' ? contents.member : await inspectMember(paths.member);
@@ -136,7 +136,7 @@ async function enrollNewcomer(
   paths: DataPaths,
   contents: Contents,
   stop: AbortSignal,
-): Promise<Admission | 'removed'> {
+): Promise<Enrollment | 'removed'> {
   if (!file.url.startsWith('https:')) {
     throw new StartupError(
       '--initial-advertise-peer-urls: a member without data joins only over https://; remove the flag',
@@ -189,10 +189,10 @@ async function enrollNewcomer(
 async function replaceMember(
   { config, log }: DataDirOptions,
   paths: DataPaths,
-  admission: Admission,
+  enrollment: Enrollment,
   binding: Binding,
 ): Promise<void> {
-  const { clusterId, memberId, membership } = admission;
+  const { clusterId, memberId, membership } = enrollment;
   const isFounding = membership.change === undefined;
   const oldPath = await setMemberAside(paths, new Date());
   if (oldPath !== undefined) {

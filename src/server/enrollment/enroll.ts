@@ -1,9 +1,9 @@
-/** Runs a newcomer's polls until it is admitted, and reports what it waits for. The simulator runs it too. */
+/** Runs a newcomer's polls until it is enrolled, and reports what it waits for. The simulator runs it too. */
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { shell } from '../../base/shell.ts';
 import { type Answer, type Inquiry, isReport } from '../../core/node/enrollment/inquiry.ts';
-import type { Admission, Answers, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
+import type { Answers, Enrollment, Newcomer, NewcomerOptions, Wait } from '../../core/node/enrollment/newcomer.ts';
 import type { ClaimRefusal } from '../../core/raft/confchange/claim.ts';
 import { decodeMembership } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
@@ -27,13 +27,13 @@ const recoveryGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
 const startOverGuide = 'docs/BACKUPS.md#start-over';
 
 /** Resolves with `removed` if an operator has removed this name from the cluster. */
-export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<Admission | 'removed'> {
+export async function enroll(newcomer: Newcomer, host: EnrollmentHost): Promise<Enrollment | 'removed'> {
   let waiting = { text: '', sinceMs: 0, isLasting: false };
   for (;;) {
     const { inquiry, urls, options } = newcomer;
     const answers = new Map(await Promise.all(urls.map(async (url) => [url, await host.ask(url, inquiry)] as const)));
     const decision = newcomer.decide(answers);
-    if (decision.type === 'admitted') return decision;
+    if (decision.type === 'enrolled') return decision;
     let text = decision.type === 'wait' ? describeWait(decision, options, answers) : undefined;
     if (decision.type === 'claim') {
       const answer = await host.ask(decision.leaderUrl, decision.inquiry);

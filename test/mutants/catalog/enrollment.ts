@@ -100,13 +100,13 @@ export const enrollmentMutants: readonly Mutant[] = [
   ),
   mutant(
     'CF13',
-    'the leader admits a newcomer that it cannot reach',
+    'the leader enrolls a newcomer that it cannot reach',
     ['S14'],
     edit(member, "  if (!isReport(answer) || answer.id !== claim.id) return 'unreachable';\n", ''),
   ),
   mutant(
     'CF14',
-    'several newcomers are admitted at once',
+    'several newcomers are enrolled at once',
     ['S14'],
     edit(claim, "  if (occupant === NO_MEMBER && !promoted.every(context.isSilent)) return 'busy';\n", ''),
   ),
@@ -158,7 +158,7 @@ export const enrollmentMutants: readonly Mutant[] = [
   ),
   mutant(
     'CF31',
-    "a new name is admitted although the leader's file does not list it",
+    "a new name is enrolled although the leader's file does not list it",
     ['S14'],
     edit(claim, 'peerUrls = [] }', 'peerUrls = [url] }'),
   ),

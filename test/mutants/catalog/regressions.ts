@@ -66,7 +66,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'a member that was cut off serves again as soon as one slow round trip succeeds',
       'V13',
-      edit('src/core/node/health/health.ts', 'addMs(nowMs, recoveryTimeouts * this.#timeoutMs)', 'nowMs'),
+      edit('src/core/node/health/health.ts', 'addMs(nowMs, returnDelayTimeouts * this.#timeoutMs)', 'nowMs'),
     ),
   ),
   pair(

@@ -1,6 +1,6 @@
 /** Checks S13 to S15 and durability from what the simulation knows about all machines. */
 
-import type { Admission } from '../../../src/core/node/enrollment/newcomer.ts';
+import type { Enrollment } from '../../../src/core/node/enrollment/newcomer.ts';
 import type { Node } from '../../../src/core/node/node.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import {
@@ -47,7 +47,7 @@ export class Checks {
     this.#world = world;
   }
 
-  onAdmitted(machine: Machine, { clusterId, membership }: Admission): void {
+  onEnrolled(machine: Machine, { clusterId, membership }: Enrollment): void {
     const { machines, timeline } = this.#world;
     const isFounder = !this.#lists.has(clusterId);
     if (isFounder) {

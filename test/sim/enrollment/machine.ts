@@ -5,7 +5,7 @@
 
 import { Prng } from '../../../src/base/prng.ts';
 import type { Inquiry, Report } from '../../../src/core/node/enrollment/inquiry.ts';
-import { type Admission, Newcomer } from '../../../src/core/node/enrollment/newcomer.ts';
+import { type Enrollment, Newcomer } from '../../../src/core/node/enrollment/newcomer.ts';
 import { decodeMembership, encodeMembership, type Membership } from '../../../src/core/raft/confchange/membership.ts';
 import type { MemberId } from '../../../src/core/raft/entry.ts';
 import { enroll } from '../../../src/server/enrollment/enroll.ts';
@@ -144,32 +144,32 @@ export class Machine {
     });
     this.#newcomer = newcomer;
     this.claimedId = newcomer.inquiry.id;
-    const admission = await enroll(newcomer, {
+    const enrollment = await enroll(newcomer, {
       ask: (to, inquiry) => world.ask(this, to, inquiry),
       sleep: (ms) => this.#sleep(ms),
       onWaiting: (text) => world.trace?.(`${this.label}: ${text}`),
     });
-    if (admission === 'removed') {
+    if (enrollment === 'removed') {
       world.count('refused names');
       this.crash();
-    } else await this.#createMember(admission);
+    } else await this.#createMember(enrollment);
   }
 
-  async #createMember(admission: Admission): Promise<void> {
+  async #createMember(enrollment: Enrollment): Promise<void> {
     const { world, label } = this;
-    const { clusterId, memberId } = admission;
-    world.checks.onAdmitted(this, admission);
+    const { clusterId, memberId } = enrollment;
+    world.checks.onEnrolled(this, enrollment);
     await this.#sleep(this.prng.below(30));
     if (this.#mayCrash('after its admission')) return;
     [this.data, this.isUnusable] = [undefined, false];
     if (this.#mayCrash('after setting its data aside')) return;
-    this.data = this.createDirectory(admission);
+    this.data = this.createDirectory(enrollment);
     world.trace?.(`${label} is member ${memberId.toString(16)} of cluster ${clusterId.toString(16)}`);
     this.host.start();
     if (!this.#mayCrash('after creating its member')) this.#boot();
   }
 
-  createDirectory({ clusterId, memberId, membership }: Omit<Admission, 'type'>): TestMember {
+  createDirectory({ clusterId, memberId, membership }: Omit<Enrollment, 'type'>): TestMember {
     const { world, name, host } = this;
     const plan = { clusterId, memberId, membership: encodeMembership(membership), name, endpoint: `${name}:2379` };
     const onBug = (error: unknown) => world.driver.fail(error);

@@ -41,12 +41,12 @@ test.each(
   expect((await run(1)).counts['foundings']).toBe(1);
 });
 
-test("S14: of two new names at one address, only the one in the leader's file is admitted", async () => {
+test("S14: of two new names at one address, only the one in the leader's file is enrolled", async () => {
   const { additions, replacements } = (await wrongName(1)).counts;
   expect({ additions, replacements }).toEqual({ additions: 1, replacements: undefined });
 });
 
-test("S14: a new name is not admitted at a member's address", async () => {
+test("S14: a new name is not enrolled at a member's address", async () => {
   expect((await renameWithoutRemoval(1)).counts['additions']).toBeUndefined();
 });
 

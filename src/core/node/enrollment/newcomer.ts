@@ -41,8 +41,8 @@ export interface NewcomerOptions {
 }
 
 /** The identity with which a newcomer creates its directory. A first member list has no `change`. */
-export interface Admission {
-  readonly type: 'admitted';
+export interface Enrollment {
+  readonly type: 'enrolled';
   readonly clusterId: bigint;
   readonly memberId: MemberId;
   readonly membership: Membership;
@@ -54,7 +54,7 @@ export type Wait =
   | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' | 'mayNotFound' | 'founding' | 'agreement' };
 
 export type Decision =
-  | Admission
+  | Enrollment
   | Wait
   /** Sends `inquiry` to the leader, and then begins the next poll. */
   | { readonly type: 'claim'; readonly leaderUrl: string; readonly inquiry: Inquiry }
@@ -86,7 +86,7 @@ export class Newcomer {
   #collectedIds: string | undefined;
   /** When running members last dialed this address, by their URLs. */
   readonly #dialedMs = new Map<string, number>();
-  #isAdmitted = false;
+  #isEnrolled = false;
 
   constructor(options: NewcomerOptions) {
     this.options = options;
@@ -137,7 +137,7 @@ export class Newcomer {
   /** Answers another newcomer's inquiry. Giving a founding ID is the agreement to found. */
   report(inquiry: Inquiry): Report {
     const { name, hasData } = this.options;
-    if (this.#isAdmitted) return { state: 'starting', name, id: this.#id };
+    if (this.#isEnrolled) return { state: 'starting', name, id: this.#id };
     if (hasData) return { state: 'unusable', name, id: this.#id };
     const agrees = inquiry.type === 'founding' && inquiry.name !== name && this.#mayFound();
     return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#foundingIdFor(inquiry.id) : undefined };
@@ -163,11 +163,11 @@ export class Newcomer {
     const collectedIds = this.#collectedIds;
     this.#collectedIds = undefined;
     const decision =
-      this.#findAdmission(running) ??
+      this.#findEnrollment(running) ??
       this.#findConflict(answers) ??
       this.#claim(running) ??
       this.#found(answers, collectedIds);
-    this.#isAdmitted = decision.type === 'admitted';
+    this.#isEnrolled = decision.type === 'enrolled';
     return decision;
   }
 
@@ -175,11 +175,11 @@ export class Newcomer {
    * Looks for this newcomer in the member lists: by its founding ID in a cluster's first list, which has no `change`,
    * and by the ID of its claim in a later one. No member has ever run with either ID, so even an old list will do.
    */
-  #findAdmission(running: readonly RunningMember[]): Admission | undefined {
+  #findEnrollment(running: readonly RunningMember[]): Enrollment | undefined {
     for (const { cluster, membership } of running) {
       const memberId = membership.change === undefined ? this.#foundingId : this.#id;
       if (memberId !== undefined && membership.members.some(({ id }) => id === memberId)) {
-        return { type: 'admitted', clusterId: cluster.id, memberId, membership };
+        return { type: 'enrolled', clusterId: cluster.id, memberId, membership };
       }
     }
     return undefined;
@@ -231,7 +231,7 @@ export class Newcomer {
     if (this.#collectedIds !== collectedIds) return { type: 'repeat' };
     if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'agreement' };
     const { clusterId, membership } = initialMembership('cluster file', members);
-    return { type: 'admitted', clusterId, memberId: this.#id, membership };
+    return { type: 'enrolled', clusterId, memberId: this.#id, membership };
   }
 }
 

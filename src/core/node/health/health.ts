@@ -60,7 +60,7 @@ const hungFollowerTimeouts = 3;
  * The *return delay*, in election timeouts. A member whose links work again, but slowly, stays cut off this long, so
  * that clients do not return to a link that is about to fail again.
  */
-const recoveryTimeouts = 3;
+const returnDelayTimeouts = 3;
 /**
  * How long a new leader may lag in applying before it hands over, in election timeouts. A successor must first apply
  * the writes in flight too, so a shorter lag is not worth a transfer.
@@ -95,7 +95,7 @@ export class Health {
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: ActiveTime | undefined;
   /** When this member stops being cut off, if its links stay slow but working. */
-  #recoveredAtMs: ActiveTime = TIME_ZERO;
+  #returnAtMs: ActiveTime = TIME_ZERO;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
     this.#state = state;
@@ -182,18 +182,21 @@ export class Health {
     if (raft.transferLeader(from)) this.#ports.report({ type: 'laggingLeader' });
   }
 
-  /** Any peer message may trigger a probe or a pre-vote. Returns false if the message must be dropped. */
-  admit(message: PeerMessage): boolean {
-    if (this.isCutOff) this.#probe(message.from);
+  /**
+   * Sees every peer message first, and returns false if it must be dropped. Any message shows that its link may work
+   * again, and a pre-vote that another follower is replacing the leader.
+   */
+  shouldAccept(message: PeerMessage): boolean {
+    if (this.isCutOff) this.#requestReport(message.from);
     if (message.type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
     return !this.#leaderMonitor.ignores(message);
   }
 
   /** Requests a report at once, so that this member serves again one round trip after its links work. */
-  #probe(member: MemberId): void {
+  #requestReport(member: MemberId): void {
     const peer = this.#peers.get(member);
-    if (peer === undefined || peer.isFast || peer.isProbed) return;
-    peer.isProbed = true;
+    if (peer === undefined || peer.isFast || peer.isReportRequested) return;
+    peer.isReportRequested = true;
     this.#send(member, peer, { wantsResponse: true });
   }
 
@@ -261,8 +264,8 @@ export class Health {
     const { nowMs } = this.#clock;
     if (this.#isPartitioned() || this.#hasHungDisk()) {
       this.#cutOffSinceMs ??= nowMs;
-      this.#recoveredAtMs = addMs(nowMs, recoveryTimeouts * this.#timeoutMs);
-    } else if (nowMs >= this.#recoveredAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
+      this.#returnAtMs = addMs(nowMs, returnDelayTimeouts * this.#timeoutMs);
+    } else if (nowMs >= this.#returnAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
   }
 
   /**

@@ -40,7 +40,7 @@ export class PeerHealth {
   /** The highest disk plus link latency that the peer reported recently. */
   peakLatencyMs = 0;
   /** Whether the peer was asked for an immediate report in this interval. */
-  isProbed = false;
+  isReportRequested = false;
   /** The intervals that have ended since the peer first reported its shortage. */
   shortageIntervals = 0;
   readonly disk: SlownessDetector;
@@ -134,7 +134,7 @@ export class PeerHealth {
     this.roundTripMs = Math.min(this.#timeoutMs, Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs, overdueMs));
     this.#longestRoundTripMs = 0;
     this.peakLatencyMs *= peakDecay;
-    this.isProbed = false;
+    this.isReportRequested = false;
     this.shortageIntervals = this.report?.space?.shortage === undefined ? 0 : this.shortageIntervals + 1;
     this.disk.add(this.isSending ? (this.report?.diskMs ?? 0) : 0);
     this.link.add(this.isReceiving ? this.roundTripMs : 0);

@@ -15,7 +15,7 @@ import type { Ports } from '../ports.ts';
 /** Weight of the latest wait in `#successRate`, a moving average. */
 const smoothingFactor = 0.1;
 /** While most waits fail, only one batch of responses in this many starts a wait. */
-const probeInterval = 32;
+const retryInterval = 32;
 
 export class GroupCommit {
   readonly #ports: Pick<Ports, 'wakeIn'>;
@@ -39,7 +39,7 @@ export class GroupCommit {
   onResponded(count: number, waiting: number, nowMs: ActiveTime): void {
     this.#respondedAtMs = nowMs;
     this.#expected = Math.min(count + waiting, gatherCommandsMax);
-    this.#isEnabled = this.#successRate >= 0.5 || ++this.#responseBatches % probeInterval === 0;
+    this.#isEnabled = this.#successRate >= 0.5 || ++this.#responseBatches % retryInterval === 0;
   }
 
   /** Whether to propose the waiting commands in this turn. If not, schedules a turn for the end of the wait. */

@@ -172,7 +172,7 @@ export class Space {
    * A client can also raise NOSPACE, which is stored in the state. That alarm counts only if `isLatest`, meaning that
    * all committed entries are applied, because one of them could have disarmed it.
    */
-  admit(command: Command, isLatest: boolean): boolean {
+  hasRoomFor(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
     if (newBytes === 0) return true;
     const machine = this.#machine();
@@ -233,7 +233,7 @@ export class Space {
     const { id, configuration } = this.#raft;
     const hasShortage = (member: MemberId): boolean =>
       (member === id ? this.local : this.#health.peers.get(member))?.shortage !== undefined;
-    this.#hasMajorityRoom = hasQuorum(configuration, (voter) => this.#hasRoom(voter));
+    this.#hasMajorityRoom = hasQuorum(configuration, (voter) => this.#memberHasRoom(voter));
     this.#blockingMembers = this.#hasMajorityRoom ? [] : configuration.voters.filter(hasShortage);
   }
 
@@ -241,7 +241,7 @@ export class Space {
    * A member that cannot store entries for another reason has no room either. One that exchanges no reports is assumed
    * to have it.
    */
-  #hasRoom(member: MemberId): boolean {
+  #memberHasRoom(member: MemberId): boolean {
     if (member === this.#raft.id) return this.local.shortage === undefined;
     const peer = this.#health.peers.get(member);
     if (this.#raft.isStalled(member)) return false;
@@ -292,7 +292,7 @@ export class Space {
   #transferLeadership(): void {
     if (this.#ticks < this.#nextTransferTick) return;
     const followers = this.#raft.status().followers.toSorted((a, b) => b.match - a.match);
-    if (followers.some(({ member }) => this.#hasRoom(member) && this.#raft.transferLeader(member))) {
+    if (followers.some(({ member }) => this.#memberHasRoom(member) && this.#raft.transferLeader(member))) {
       this.#nextTransferTick = this.#ticks + transferIntervalTimeouts * this.#options.electionTicks;
     }
   }

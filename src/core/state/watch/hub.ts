@@ -186,7 +186,7 @@ export class WatchHub {
         const { key, version } = changes.at(at) as KeyVersion;
         const type = version > 0 ? 'put' : 'delete';
         this.#ranges.forEach(key, (watcher) => {
-          if (revision < watcher.nextRevision || !watcher.admits(type)) return;
+          if (revision < watcher.nextRevision || !watcher.wants(type)) return;
           if (watcher.firstMatch === 0) {
             watcher.firstMatch = revision;
             watcher.matchFrom = at;
@@ -315,7 +315,7 @@ export class WatchHub {
       const candidates = this.#eventsFor(watcher, next);
       scanned += candidates.length;
       for (const event of candidates) {
-        if (!watcher.admits(event.type) || !watcher.covers(event.key)) continue;
+        if (!watcher.wants(event.type) || !watcher.covers(event.key)) continue;
         const view = event.view(watcher.spec.prevKv);
         events.push(view);
         bytes += eventBytes(view);

@@ -31,7 +31,7 @@ export function* readLargeRevision(
   const { prevKv } = watcher.spec;
   for (let at = from; at < to; at++) {
     const change = versions.at(at) as KeyVersion;
-    if (watcher.admits(change.version > 0 ? 'put' : 'delete') && watcher.covers(change.key)) {
+    if (watcher.wants(change.version > 0 ? 'put' : 'delete') && watcher.covers(change.key)) {
       changes.push(change);
       if (prevKv) prevValues.push(history.prevValue(change));
     }

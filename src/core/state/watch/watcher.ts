@@ -110,7 +110,7 @@ export class Watcher {
   }
 
   /** Whether the request's filters let this type of event through. */
-  admits(type: KvEvent['type']): boolean {
+  wants(type: KvEvent['type']): boolean {
     return type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
   }
 
