@@ -1,7 +1,8 @@
 /**
  * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log
- * are installed as the next generation, with a new cluster ID, a configuration entry that lists only this member, and a
- * recovery entry. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
+ * are installed as the next generation, as if they were a snapshot from a peer. That generation has a new cluster ID
+ * and two more entries: a configuration with only this member, and a recovery entry, which makes locks wait for their
+ * old holders. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
  * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no participation after
  * data loss).
  *
@@ -89,11 +90,13 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   if (membership === undefined) {
     throw cannotForce('foreign', 'it is not in the member list; `leasehold restore` makes a new cluster from it');
   }
+  // 1. Bring the backend up to date. If it was lost and the log cannot rebuild it, nothing has been applied.
   if (!booted.needsSnapshot) await writeCommitted(booted);
   if (booted.machine.appliedIndex === 0) {
     throw cannotForce('damaged', 'its state is incomplete; use another member, or `leasehold restore` with a snapshot');
   }
 
+  // 2. Copy the backend to the next generation.
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   storage.setNextClusterId(clusterId);
   const source = await openSnapshot(storage.current.backend);
@@ -106,7 +109,7 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   } finally {
     await source.close();
   }
-  // Keep the whole log, because this member may not have learned that the last entries were committed.
+  // 3. Install it. Keep all later entries, because this member may not have learned that they were committed.
   const rest = entries.filter(({ index }) => index > meta.index);
   const index = meta.index + rest.length + 1;
   const payload = encodeMembership(membership);
@@ -128,8 +131,8 @@ function latestMembership({ entries, membership }: BootResult): Membership {
 }
 
 /**
- * Returns a membership of only this member. Its version (`change.number`) exceeds all others in the directory, so that
- * it takes precedence.
+ * Returns a membership of only this member, or undefined if `latest` does not list it. A start uses the membership with
+ * the highest version (`change.number`), so this one's exceeds all others in the directory.
  */
 function soleMembership(
   latest: Membership,
@@ -141,6 +144,7 @@ function soleMembership(
   const number = Math.max(membershipVersion(latest), knownVersion) + 1;
   // No client request caused this change.
   const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
+  // Members of these clusters may still dial this one, and are then told that they were removed.
   const formerClusters = [...(latest.change?.formerClusters ?? []), clusterId].slice(-listedMembersMax);
   const change = { ...latest.change, number, autoPromote: [], origin, formerClusters };
   return { configuration: { voters: [self], learners: [] }, members, change };

@@ -1,9 +1,13 @@
 /**
- * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). The small files (IDENTITY,
- * MEMBERS and the others in `datadir/paths.ts`) are replaced one by one. Any damage to log or backend is repaired by
- * writing the next generation, which takes effect with the rename of IDENTITY; until then the old one stays in use.
- * `SelfRepair` decides when this happens. Invariants: S7 (data is kept until durably replaced), S10 (safe disk repair
- * from memory), S11 (periodic checks find file damage).
+ * Finds damage in an open data directory, and repairs it from the state in memory (docs/decisions/0052). `SelfRepair`,
+ * in the server, decides when. The small files (IDENTITY, MEMBERS and the others in `datadir/paths.ts`) are replaced
+ * one by one. Any damage to the WAL or the backend is repaired by writing the next generation, while the member serves:
+ * 1. `#pauseBackend` takes a snapshot of the state, and holds back the writes to the backend.
+ * 2. `#stageBackend` writes that snapshot as a new backend.
+ * 3. `MemberStorage.replaceDamaged` copies the later log entries, and commits by replacing IDENTITY.
+ *
+ * Invariants: S7 (data is kept until durably replaced), S10 (safe disk repair from memory), S11 (periodic checks find
+ * file damage).
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -66,7 +70,10 @@ export class DiskRepair {
     return this.#storage.current.isOnlyDiskFull === true && this.#storage.smallFileDamage === undefined;
   }
 
-  /** Whether IDENTITY, the log or the backend has been deleted, and that is not known yet. It reads no data. */
+  /**
+   * Checks cheaply whether IDENTITY, the WAL or the backend has been deleted. Returns true if the caller should start a
+   * scrub, which then reports the damage.
+   */
   async checkForMissingFiles(): Promise<boolean> {
     const { member } = this.#paths;
     const { current, identity } = this.#storage;
@@ -78,14 +85,14 @@ export class DiskRepair {
     const found = await Promise.all(paths.map(pathExists));
     const missing = paths[found.indexOf(false)];
     if (missing === undefined || current !== this.#storage.current) return false;
-    // A generation that found the disk full cannot be scrubbed.
+    // After a full disk, `scrub` skips this generation, so the loss must be reported here.
     if (this.isOnlyDiskFull) current.backend.owner.onDamage(`${missing} is missing`);
     return this.damage === undefined;
   }
 
-  /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects on any other error. */
+  /** Reads and verifies all files, and reports damage to `callbacks.onDamage`. Rejects on any other error. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
-    // During a repair of these files, a finding could be outdated by the time it is reported.
+    // While a small file awaits its repair, they are not checked: it could be replaced between the read and the report.
     const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
     if (first !== undefined) {
       this.#storage.smallFileDamage = first.description;
@@ -130,6 +137,7 @@ export class DiskRepair {
     return this.#openIntact(openSnapshotFile);
   }
 
+  /** Opening the backend may itself find damage, in which case memory is used too. */
   async #openIntact<T>(open: (source: BackendSource) => Promise<T>): Promise<T> {
     const { current } = this.#storage;
     try {
@@ -141,12 +149,13 @@ export class DiskRepair {
     return open(this.#toSource(this.#requireState().snapshot()));
   }
 
+  /** Creates the directories that the repair writes to, in case they were deleted. */
   async #restoreDirectories(): Promise<void> {
     const { root, member } = this.#paths;
-    // It may have been moved or unmounted on purpose. `DataDirLock.restore` recreates a deleted one.
+    // The root may have been moved or unmounted on purpose. If it was deleted, `DataDirLock.restore` creates it again.
     if (!(await pathExists(root))) throw new Error(`${root} does not exist; put it back or create it`);
     await this.#storage.assertOwned();
-    // The old log is written until the new one takes over.
+    // The damaged WAL takes writes until the commit, so it needs its directory too.
     if (this.#storage.current.damage === undefined) await makeDirectory(member);
     else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
   }
@@ -178,8 +187,9 @@ export class DiskRepair {
   }
 
   /**
-   * Takes a snapshot exactly at the end of a backend batch, and delays the next batch, which is then valid for the old
-   * or the new backend.
+   * Takes the snapshot for the new backend, and pauses backend writes. Each write is a batch with the changes since the
+   * previous batch. If the snapshot were taken at another index than the end of a batch, the next batch would not fit
+   * the new backend. So this waits until the two indexes are equal. The paused batch then fits either backend.
    */
   async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
     const storage = this.#storage;
@@ -209,6 +219,7 @@ export class DiskRepair {
   async #stageBackend(snapshot: StateSnapshot, stage: SnapshotStage, machine: StateMachine): Promise<SnapshotHeader> {
     const { meta, chunks, close } = await openSnapshot(this.#toSource(snapshot));
     const { memberId } = this.#storage.identity;
+    // The stage receives the snapshot as if this member had sent it to itself.
     const header = { from: memberId, to: memberId, term: meta.term, meta };
     try {
       await stage.begin(header);

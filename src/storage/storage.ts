@@ -79,15 +79,15 @@ interface Generation {
   /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
   damage?: string;
   /**
-   * `damage` is only a write that found the disk full. The files cannot be continued, but a restart would find all
-   * acknowledged data.
+   * The only `damage` is that a write found the disk full. The files cannot be written again, but they have all
+   * acknowledged data, so a restart would lose nothing.
    */
   isOnlyDiskFull?: boolean;
   /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
   isBackendAbandoned?: boolean;
   /**
-   * Retries a WAL write that failed while there was damage. The write is acknowledged only once the next generation has
-   * it (S4).
+   * A WAL write that failed in this generation and is not acknowledged yet (S4). The repair calls this to repeat the
+   * write in the next generation.
    */
   retryLogWrite?: () => void;
 }
@@ -155,8 +155,8 @@ export class MemberStorage {
   }
 
   /**
-   * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage`
-   * before using another.
+   * Creates a stage, which builds the next generation's backend. `this.stage` is the one for snapshots, and a repair
+   * creates its own. Both use the same directory, so the repair must call `this.stage.reserve` first.
    */
   newStage(): SnapshotStage {
     const { paths, hook, scheduler } = this.#options;
@@ -183,8 +183,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Wal.write`. Must not be called during an install. `dataFormat` is the highest format that any entry in the
-   * group needs.
+   * Appends to the WAL (see `Wal.write`). Must not be called during an install. The write first waits while a repair
+   * has paused the WAL, and until IDENTITY records `dataFormat`, the highest format that any entry in `group` needs.
    */
   writeLog(group: WriteGroup, done: WriteCallback, dataFormat = oldestDataFormat): void {
     this.#assertNotInstalling();
@@ -206,8 +206,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Wal.dropUpTo`. While there is damage, the log is kept as long as space allows, because a restart may need it
-   * to rebuild the backend.
+   * Trims the WAL (see `Wal.dropUpTo`). While there is damage, a restart may need the log to rebuild the backend, so it
+   * is kept as long as space allows. Once the backend is abandoned, the log is kept in any case.
    */
   dropLogUpTo(index: Index): void {
     this.#assertNotInstalling();
@@ -241,8 +241,9 @@ export class MemberStorage {
   }
 
   /**
-   * Reports a failed write that damage or a full disk may have caused. Returns whether the process can continue,
-   * pending a repair.
+   * Returns whether the process may continue after a failed write. Exiting could discard the only intact copy of
+   * damaged data, and would not free a full disk. So these causes are reported as damage, which starts a repair, and
+   * any further error is tolerated until the repair is done. A takeover by another process is never tolerated.
    */
   #tolerateAsDamage(error: Error): boolean {
     if (this.#ownership.detectTakeover()) return false;
@@ -349,24 +350,27 @@ export class MemberStorage {
 
   /**
    * Replaces a damaged generation by the backend in `stage` and a copy of the log after it. Backend writes must be
-   * paused at that backend's index. Log writes pause only for the last part of the copy and the commit. `check` throws
-   * to cancel. After a rejection the old generation is still in use, and the caller discards the stage.
+   * paused at that backend's index. `throwIfCancelled` can stop this before the commit. After a rejection the old
+   * generation is still in use, and the caller discards the stage.
    */
-  async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, check: () => void): Promise<void> {
+  async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, throwIfCancelled: () => void): Promise<void> {
     const old = this.#current;
     const { suffix } = old;
     const base = { index: header.meta.index, term: header.meta.term };
     assert(base.index === suffix.base, 'S10: the new log must begin where the new backend ends');
-    await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => check()));
+    // 1. Read the new backend back from disk, to verify it.
+    await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => throwIfCancelled()));
+    // 2. Copy the log to a new WAL, while the old WAL still takes writes.
     await this.backendWrites.close();
     suffix.beginCopy();
     const wal = await this.#createNextWal(base, suffix.nextGroup());
     try {
       await this.#syncNextGeneration();
       await copyLog(suffix, wal);
+      // 3. Pause those writes, copy what they have added meanwhile, and commit.
       await this.#logWrites.close();
       await copyLog(suffix, wal);
-      check();
+      throwIfCancelled();
       const { backend } = stage.staged;
       const identity = this.#nextIdentityFor(stage.staged, []);
       await this.#commitRepair(identity, () => stage.takeStaged(header));
@@ -378,13 +382,15 @@ export class MemberStorage {
     } finally {
       this.#logWrites.open();
     }
+    // 4. Forget any earlier failure to write IDENTITY, and repeat the WAL write that failed, if one did.
     this.#identityWrites = this.#identityWrites.catch(() => undefined);
     old.retryLogWrite?.();
   }
 
   /**
-   * Once the rename has been attempted, a restart might find either generation, so neither may be written or removed.
-   * At that point `keepNewGeneration` is called, and the commit is retried until it succeeds or the process exits.
+   * Replaces IDENTITY to commit a repair. If an error comes at or after the rename, the file on disk may name either
+   * generation, so neither may be written or removed. Just before the rename, this therefore calls `keepNewGeneration`.
+   * From then on it retries until it succeeds, or another process takes the directory over.
    */
   async #commitRepair(identity: Identity, keepNewGeneration: () => void): Promise<void> {
     let isInDoubt = false;
@@ -493,6 +499,7 @@ export class MemberStorage {
   }
 
   #reportDamage(generation: Generation, description: string, { isOnlyDiskFull = false } = {}): void {
+    // Only the first damage is reported, except that real damage replaces a full disk.
     const isNews = generation.damage === undefined || (generation.isOnlyDiskFull === true && !isOnlyDiskFull);
     if (generation !== this.#current || !isNews) return;
     generation.isOnlyDiskFull = isOnlyDiskFull;
@@ -527,7 +534,7 @@ export class MemberStorage {
   }
 }
 
-/** Brings `wal` up to date with the entries and the hard state that `suffix` had when the last write began. */
+/** Writes the rest of `suffix` to `wal`. What the old WAL adds during the last of these writes is not copied. */
 async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
   for (let isCopied = false; !isCopied;) {
     const group = suffix.nextGroup();

@@ -6,7 +6,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineLayout } from '../../base/binary/layout.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import { asBytes, asNumber, decodeFields } from '../../storage/format/bbolt/records.ts';
+import { asBytes, asNumber, decodeFields } from '../../storage/format/bbolt/messages.ts';
 import { openFile } from '../../storage/snapshot/open-file.ts';
 import type { RestoredRevision } from './backend.ts';
 import type { Contents } from './contents.ts';

@@ -1,7 +1,8 @@
 /**
  * The on-disk backend: a LevelDB database, plus the version files (docs/internals/storage.md#version-files). Readers
- * see a single ordered sequence of records. Writes and merges are serialized. Invariants: S1 (acknowledged writes
- * survive power loss), S4 (the first error is final), D3 (replay is idempotent).
+ * see a single ordered sequence of records. After each write, *merges* rewrite version files without the versions
+ * that were swept (deleted by compaction). Writes and merges run one at a time.
+ * Invariants: S1 (acknowledged writes survive power loss), S4 (the first error is final), D3 (replay is idempotent).
  *
  * Every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to files, and
  * commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic.
@@ -120,8 +121,8 @@ export class DiskBackend implements Backend {
     if (this.#isClosing) return true;
     await this.#enqueueChange((files) => files.requestReclaim());
     let isReclaimed = false;
-    // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be
-    // something to merge.
+    // Merge until the versions that were swept before this call are gone. Waiting until there is nothing to merge could
+    // take forever, because more versions may be swept all the time.
     for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing;) {
       [hasMerged, isReclaimed] = await this.#enqueueChange(
         async (files) => [await files.merge(this.owner), files.isReclaimed] as const,
@@ -151,6 +152,7 @@ export class DiskBackend implements Backend {
     }).catch(() => undefined);
   }
 
+  /** Runs a write or a merge after those before it. After one has failed, all later ones fail too (S4). */
   #enqueueChange<T>(work: (files: VersionFiles) => Promise<T>): Promise<T> {
     if (this.#isClosing) return Promise.reject(new Error(`${this.directory}: the backend is closed`));
     return this.betweenWrites(async () => {

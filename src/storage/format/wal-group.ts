@@ -3,14 +3,17 @@
  * changed vote.
  * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
  *
- * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log
- * before the group (the base) and the hard state after it, so any group can start a segment. CRCs are chained: each
- * record's CRC is seeded with the previous one, and the header holds the chain's value before and after the group. If
- * the term or vote changed, a separate sector after the records holds the *vote copy*, which preserves the vote if the
- * rest of the last group is damaged.
+ * One write to a segment file (`wal-segment.ts`) looks like this. Each part begins at a 512-byte sector:
  *
- * *Fillers* are empty groups that pad a write to the end of its last page. Each records where its write begins, so a
- * filler after an invalid group shows whether that group was torn or was followed by later writes.
+ *     header, records · [vote copy] · fillers, up to the end of a 4 KiB page
+ *
+ * - The header has the log's last entry before the group (the base) and the hard state after it, so any group can start
+ *   a segment. Each record is one log entry.
+ * - CRCs form a *chain* through the whole log: each is seeded with the previous one, and the header holds the chain's
+ *   value before and after the group. A group is thus valid only directly after the group that it was written after.
+ * - The *vote copy* repeats the term and vote if they changed, so that they survive damage to the rest of the group.
+ * - *Fillers* are empty groups. Each records where its write begins. After an invalid group, a filler thus shows
+ *   whether it belongs to the same write, which a crash has torn, or to a later write, which proves damage.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -25,7 +28,10 @@ import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 }
 const GROUP_MAGIC = 0x70_75_72_47;
 const VOTE_MAGIC = 0x65_74_6f_56;
 
-/** Little-endian. `crc` covers the rest of the header, and the chain covers [`crcStart`, `chainEnd`). */
+/**
+ * Widths in bytes, little-endian; a width of 0 only names an offset. `GroupFields` explains the fields. `crc` covers
+ * the rest of the header, and the chain covers [`crcStart`, `chainEnd`).
+ */
 const groupHeader = defineLayout({
   magic: 4,
   crc: 4,
@@ -70,7 +76,7 @@ const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
 
 /** The fields of a group's header, apart from sizes and checksums. */
 export interface GroupFields {
-  /** The segment's `segmentKey`. */
+  /** The segment's `segmentKey`, which is not stored but seeds the header's CRC. */
   readonly key: number;
   readonly segment: number;
   /** The offset in the segment. It detects misdirected writes. */
@@ -150,6 +156,7 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   bytes.fill(0, end);
   view.setUint32(groupHeader.recordBytes, end - groupHeader.size, true);
 
+  // The chain begins with the header, so the records' CRCs can be computed only now that it is complete.
   let chain = crc32Range(bytes, groupHeader.crcStart, groupHeader.chainEnd, fields.chainBefore);
   let start = groupHeader.size;
   for (const entry of entries) {
@@ -167,18 +174,20 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
 
 /**
  * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except
- * for its offset. `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a
- * group with a vote copy, so that fewer are needed.
+ * for its offset. `offset` is the position of `bytes` in the segment.
  */
 export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
   const view = toDataView(bytes);
   let { number, chainBefore: chain } = fields;
   for (let next = start; start < bytes.length; start = next) {
     next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
+    // Fillers differ in only a few fields, so each but the first begins as a copy of the previous one.
     if (number === fields.number) encodeHeader(view, start, fields);
     else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + groupHeader.size);
+    // With this flag a filler takes two sectors, so that fewer are needed. The second sector stays empty.
     const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
-    view.setUint32(start + groupHeader.flags, voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, true);
+    const distance = start / SECTOR_BYTES;
+    view.setUint32(start + groupHeader.flags, voteCopy + distance * 2 ** FILLER_DISTANCE_SHIFT, true);
     writeUint53(view, number, start + groupHeader.number);
     view.setUint32(start + groupHeader.chainBefore, chain, true);
     view.setUint32(start + groupHeader.offset, offset + start, true);

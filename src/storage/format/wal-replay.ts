@@ -1,14 +1,21 @@
 /**
- * Recovers a log from the contents of its segment files. It distinguishes a torn last write from damage, and finds
- * where writing continues. The caller does all I/O.
+ * Replays a WAL at startup: reads the groups of its segment files in order, to rebuild the entries and the hard state
+ * and to find where writing continues. The caller does all I/O. `wal-group.ts` and `wal-segment.ts` have the formats.
  * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), S6 (wrong data directories
  * are rejected), R6 (persist before sending), R13 (no participation after data loss).
  *
- * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn.
- * An invalid group that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid
- * last group is dropped as torn. A flipped bit there is indistinguishable from a torn write, which is the format's one
- * ambiguity. So that this cannot lose a vote, the dropped group's term and vote, which are stored twice, are kept if
- * either copy is valid. Its commit index may cover dropped entries, and is not kept.
+ * A crash may leave part of a write, which is then *torn*. Nothing in it was acknowledged, so it can be dropped, but
+ * dropping any other group would lose acknowledged data. A group is written to its own pages, and only after the
+ * previous one is synced, so only the last can be torn. An invalid last group is therefore dropped, and an invalid
+ * group before a valid one or a used segment is damage, as is any inconsistency.
+ *
+ * A flipped bit in the last group looks like a torn write, although that group may have been acknowledged. So that this
+ * cannot lose a vote, the term and vote of a dropped group, which are stored twice, are kept if either copy is valid.
+ * Its commit index may cover dropped entries, and is not kept.
+ *
+ * Each group names the first segment that the log still needs, and older ones are then deleted. A crash may leave some
+ * of these behind. Such *leftover* segments are replayed too, because only the last group tells which they are, and
+ * `finish` drops their entries.
  */
 import { assert } from '../../base/assert.ts';
 import { asBuffer } from '../../base/bytes.ts';
@@ -54,11 +61,11 @@ export interface ReplayedLog {
   readonly droppedTornGroup: boolean;
   /** Repairs to complete and sync before any other write; see `wal-repair.ts`. */
   readonly repairs: readonly RepairStep[];
-  /** The spare segment, if one exists and is blank. */
+  /** The preallocated next segment, if one exists and is blank. */
   readonly spare: { readonly segment: number; readonly sizeBytes: number } | undefined;
 }
 
-/** Recovers from files in any order; see `WalReplay`. */
+/** Replays files that are given in any order; see `WalReplay`. */
 export function replayWal(
   files: Iterable<{ readonly name: string; readonly bytes: Uint8Array }>,
   expected: WalExpectation,
@@ -71,13 +78,14 @@ export function replayWal(
   return replay.finish();
 }
 
-/** Consumes segment files one at a time. Only segments that are at least half filled with entries stay in memory. */
+/** Call `feed` for each segment file, and then `finish`. */
 export class WalReplay {
   readonly #expected: WalExpectation;
   /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
   readonly #retain: (entry: Entry) => Entry;
   readonly #segments: SegmentInfo[] = [];
   readonly #entries: Entry[] = [];
+  /** The entry before `#entries`; undefined until the first group is read. */
   #base: LogBase | undefined;
   #last: LogBase = { index: 0, term: 0 };
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
@@ -86,18 +94,17 @@ export class WalReplay {
   /** The current segment's `segmentKey`. */
   #key = 0;
   #lastSegment = 0;
+  /** The last segment ended with a seal, so another must follow. */
   #sealed = false;
   #nextGroup = 0;
   /** The running CRC after the last accepted group. The next group must store it as `chainBefore`. */
   #chain = 0;
   /** The oldest segment needed, as recorded in the last accepted group. */
   #firstSegment = 0;
-  /**
-   * The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim
-   * left behind.
-   */
+  /** The last segment that overwrote entries at or below `#base`. Only a leftover may do so (see `#accept`). */
   #lastLeftoverSegment = 0;
   #lastWrite: LastWrite | undefined;
+  /** The first sector of the last segment in use. */
   #header: Buffer = Buffer.alloc(0);
   /** Set once the log's end is found; later segments are spares. */
   #end: (TrailingData & { readonly position: number }) | undefined;
@@ -133,9 +140,9 @@ export class WalReplay {
     this.#header = file.subarray(0, SECTOR_BYTES);
     const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#last, lowestIndex: Infinity };
     this.#segments.push(info);
-    const damage = yield* this.#replay(name, info, file);
-    const firstInSegment = info.lowestIndex - (this.#base?.index ?? 0) - 1;
-    yield* copyIfSparse(this.#entries, firstInSegment, file);
+    const damage = yield* this.#replayGroups(name, info, file);
+    const entriesBeforeSegment = info.lowestIndex - (this.#base?.index ?? 0) - 1;
+    yield* copyIfSparse(this.#entries, entriesBeforeSegment, file);
     return damage;
   }
 
@@ -146,6 +153,7 @@ export class WalReplay {
     if (current === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
       return damageAt(segmentName(1), 0, 'the log has no segment');
     }
+    // 1. Check that no segment is missing at either end, and drop the entries of leftover segments.
     const oldest = this.#segments[0] ?? current;
     if (this.#sealed || this.#end === undefined) {
       return damageAt(segmentName(current.number + 1), 0, 'the segment is missing (the one before it is sealed)');
@@ -157,16 +165,17 @@ export class WalReplay {
     if (start === undefined || this.#lastLeftoverSegment >= start.number) {
       return damageAt(segmentName(this.#lastLeftoverSegment), 0, 'entries overwrite what came before the log');
     }
-    // The previous process exited while it was deleting older segments.
     if (start !== oldest) {
       this.#entries.splice(0, start.base.index - this.#base.index);
       this.#base = start.base;
     }
+    // 2. Check that the log is as long as it is known to have been.
     const { position, dirtyEnd, vote } = this.#end;
     const file = segmentName(current.number);
     if (lastAtLeast !== undefined && this.#last.index < lastAtLeast) {
       return damageAt(file, position, `the log ends at index ${this.#last.index}, yet it once reached ${lastAtLeast}`);
     }
+    // 3. Plan how writing continues. `vote` is that of a torn group, and `dirtyEnd` the end of that group's remains.
     const tail = new WalTail({
       identity,
       salt: this.#salt,
@@ -192,27 +201,31 @@ export class WalReplay {
     };
   }
 
-  /** Returns the file, with its header recomputed if a torn first write damaged it. */
+  /**
+   * A segment's first write shares a page with the header, so tearing it may damage both. If that is what
+   * happened, this returns the file with a recomputed header. The previous segment's seal proves that it is ours.
+   */
   #repairHeader(file: Buffer, number: number): Buffer {
     if (!this.#sealed || this.#salt === undefined || decodeSegmentFormat(file) !== undefined) return file;
     const header = { ...this.#expected.identity, salt: this.#salt, number, sizeBytes: file.length };
     return restoreHeader(file, header, this.#nextGroup, this.#chain);
   }
 
-  *#replay(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, WalDamage | undefined> {
+  /** Accepts the segment's groups up to its seal or the end of the log. */
+  *#replayGroups(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, WalDamage | undefined> {
     for (let position = SECTOR_BYTES; ;) {
       yield;
       const header = decodeGroupHeader(file, position, this.#key);
       if (header === undefined) return this.#endLogAt(name, file, position, undefined);
       if (this.#base === undefined) this.#setLogStart(header, info);
-      if (
-        header.segment !== info.number ||
-        header.offset !== position ||
-        header.number !== this.#nextGroup ||
-        header.chainBefore !== this.#chain ||
-        header.base.index !== this.#last.index ||
-        header.base.term !== this.#last.term
-      ) {
+      const followsLastGroup =
+        header.segment === info.number &&
+        header.offset === position &&
+        header.number === this.#nextGroup &&
+        header.chainBefore === this.#chain &&
+        header.base.index === this.#last.index &&
+        header.base.term === this.#last.term;
+      if (!followsLastGroup) {
         return damageAt(name, position, `group ${header.number} does not follow group ${this.#nextGroup - 1}`);
       }
       const entries = decodeEntries(file, position, header);
@@ -221,8 +234,9 @@ export class WalReplay {
       if (problem !== undefined) return damageAt(name, position, problem);
       position += header.sizeBytes;
       // A filler extends the last write. Any other group begins a new one.
+      const isFiller = header.writeOffset < header.offset;
       this.#lastWrite =
-        header.writeOffset < header.offset && this.#lastWrite !== undefined
+        isFiller && this.#lastWrite !== undefined
           ? { ...this.#lastWrite, end: position }
           : { group: header, file, end: position };
       if (!header.seal) continue;
@@ -241,6 +255,7 @@ export class WalReplay {
     info.base = header.base;
   }
 
+  /** Adds a valid group to the log, or describes why it does not fit. As in Raft, its entries may replace others. */
   #accept(header: GroupHeader, entries: readonly Entry[], info: SegmentInfo): string | undefined {
     assert(this.#base !== undefined, 'the base of the log must be known');
     const first = entries[0];
@@ -248,7 +263,8 @@ export class WalReplay {
       if (first.index > this.#last.index + 1) {
         return `group ${header.number} begins at index ${first.index}, the log ends at ${this.#last.index}`;
       }
-      // Entries below the base are valid only in a segment that an interrupted trim left behind. `finish` checks that.
+      // The group replaces entries from before the oldest file. `WalTail.dropUpTo` never lets the log begin at such a
+      // place, so this must be a leftover segment, whose predecessors are already deleted. `finish` checks that.
       if (first.index <= this.#base.index) {
         // The term is unknown, and never used: `finish` replaces this base or reports damage.
         this.#base = { index: first.index - 1, term: Number.NaN };
@@ -277,6 +293,7 @@ export class WalReplay {
    * group's header, if that is valid.
    */
   #endLogAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
+    // The first group cannot be torn: a log is created with it, and is trimmed only to begin at a synced group.
     if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
       return damageAt(name, position, 'the first group of the log is damaged');
     }
@@ -305,8 +322,8 @@ export class WalReplay {
 }
 
 /**
- * Payloads are views that keep their whole segment in memory. This copies those from position `from` onward if they
- * fill less than half of `file`.
+ * The payloads of replayed entries are views of `file`, so a few small entries would keep a whole segment in memory. If
+ * those from `entries[from]` onward fill less than half of the file, this replaces them with copies.
  */
 export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array): Generator<undefined, void> {
   const segmentEntries = entries.slice(from);

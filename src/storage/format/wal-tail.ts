@@ -4,16 +4,15 @@
  * Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced group
  * records that it is no longer needed), R6 (persist before sending).
  *
- * A rollover has three steps, each synced before the next:
- * 1. Create the next segment. It usually exists already, as the spare.
- * 2. Seal the current segment. From then on, a missing successor is damage.
+ * The log is a sequence of fixed-size files, the *segments*, which hold one group per write (`wal-group.ts`). When a
+ * group does not fit, a *rollover* moves on to the next segment in three steps, each synced before the next:
+ * 1. Create the next segment. It has usually been preallocated, as the *spare*.
+ * 2. End the current segment with an empty group, its *seal*. From then on, a missing successor is damage.
  * 3. Write the group to the new segment.
  *
  * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once
  * that group is synced, older files may be deleted, oldest first. Replay can therefore tell a trimmed log from one
  * that lost its first file.
- *
- * A *seal* is an empty final group, and the *spare* is the preallocated next segment.
  */
 import { assert } from '../../base/assert.ts';
 import { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
@@ -158,8 +157,9 @@ export class WalTail {
   }
 
   /**
-   * Fills the last page of a log whose last write was cut short or came from an older release, or seals the segment if
-   * no space for a seal would remain. `page` is the page's contents before `position`, and is written again.
+   * The next write must begin at a page boundary, but a crash or an older release may have left the log's end inside a
+   * page. This pads that page with fillers, or rolls over if no space for a seal would remain after it. `page` is the
+   * page's contents before `position`, and is written again.
    */
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
@@ -177,12 +177,14 @@ export class WalTail {
   /** Marks entries up to `index` as unneeded; the next group records the oldest segment still needed. Idempotent. */
   dropUpTo(index: Index): void {
     const state = this.#state;
+    // Find the newest segment at which the log can begin. `lowestIndex` covers that segment and all later ones.
     let lowestIndex: Index = Number.POSITIVE_INFINITY;
     for (const info of state.segments.toReversed()) {
       lowestIndex = Math.min(lowestIndex, info.lowestIndex);
-      // The log cannot begin at a segment whose base entry was overwritten later, because the term recorded for that
-      // base is wrong.
-      if (info.base.index > index || lowestIndex <= info.base.index) continue;
+      const needsEarlierEntries = info.base.index > index;
+      // If a new leader has overwritten the segment's base entry since, the term recorded for that base is wrong.
+      const isBaseOverwritten = lowestIndex <= info.base.index;
+      if (needsEarlierEntries || isBaseOverwritten) continue;
       state.firstSegment = Math.max(state.firstSegment, info.number);
       return;
     }
@@ -222,6 +224,7 @@ export class WalTail {
   #rollOver(groupBytes: number): WalStep[] {
     const state = this.#state;
     const number = this.segment + 1;
+    // The segment's header and the group, and one more page for the seal.
     const needed = roundUpToPage(SECTOR_BYTES + groupBytes) + PAGE_BYTES;
     const createStep = this.#planCreate(number, Math.max(needed, state.segmentBytes));
     const steps: WalStep[] = [createStep];

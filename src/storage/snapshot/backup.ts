@@ -1,8 +1,11 @@
 /**
  * Streams a consistent view of the backend as a snapshot file in etcd's format (docs/internals/formats.md), which the
- * tools of both projects can read. The first pass verifies the records, so that a damaged backend is never sent, and
- * counts the pages. The second pass encodes them. However slow the reader is, memory is limited to a few pages, a few
- * tables and about a million leases.
+ * tools of both projects can read. That is a bbolt database: named *buckets* of sorted items, each stored as a tree of
+ * pages (`format/bbolt/writer.ts`).
+ *
+ * The file begins with its size, so the backend is read more than once. `planFile` counts the pages, and verifies the
+ * records so that a damaged backend is never sent. The `encode` functions then produce the pages as the reader asks for
+ * them. However slow it is, memory is limited to a few pages, a few of LevelDB's tables and about a million leases.
  * Invariants: S2 (corrupt data is never used).
  */
 
@@ -34,10 +37,11 @@ import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDama
 /** The size of a chunk in the Snapshot RPC, as in etcd. */
 export const snapshotFileChunkBytes = 32 * 1024;
 /**
- * etcd's file has leases in ID order, but the backend does not. They are sorted in ID ranges of about this many leases.
+ * etcd's file has leases in ID order, but the backend does not. Sorting all at once could take too much memory, so the
+ * IDs are split into ranges of about this many leases, and each range is read and sorted on its own.
  */
 const leasesPerRange = 2 ** 20;
-/** One lease ID is sampled per this many lease pages, to choose the ranges. */
+/** A lease page is a backend record with several leases. One ID per this many is sampled, to choose the ranges. */
 const pagesPerSample = 32;
 /** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
 const workPerStep = 128 * 1024;
@@ -102,6 +106,7 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   const samples: bigint[] = [];
   const auth: AuthRecord[] = [];
   const pauses = new PauseCounter(workPerStep);
+  /** The state's single numbers, by ID. Some go into the `meta` bucket. */
   const scalars = new Map<number, number>();
   let [leaseCount, leasePages] = [0, 0];
   for await (const chunk of snapshot.chunks()) {
@@ -119,12 +124,16 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   }
   const meta = verifier.finish();
   if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
-  samples.sort((a, b) => (a < b ? -1 : 1));
-  const ranges = Math.ceil(leaseCount / perRange);
-  const leaseStarts = Array.from({ length: ranges }, (_, i) =>
-    i === 0 ? 0n : (samples[Math.floor((samples.length * i) / ranges)] ?? 0n),
-  );
+  const leaseStarts = chooseRangeStarts(samples, Math.ceil(leaseCount / perRange));
   return { keys, leases, leaseStarts, smallBuckets: { meta: metaItems(meta, scalars), ...authItems(auth) } };
+}
+
+/** Splits the lease IDs into `count` ranges with equally many of the sampled IDs. */
+function chooseRangeStarts(samples: bigint[], count: number): bigint[] {
+  samples.sort((a, b) => (a < b ? -1 : 1));
+  return Array.from({ length: count }, (_, i) =>
+    i === 0 ? 0n : (samples[Math.floor((samples.length * i) / count)] ?? 0n),
+  );
 }
 
 function* encodeItems(tree: TreeWriter, items: readonly BucketItem[]): Pages {
@@ -159,6 +168,7 @@ async function* encodeLeases(
   for (const [i, from] of rangeStarts.entries()) {
     const range = new LeaseRange(from, rangeStarts[i + 1] ?? 2n ** 64n);
     await collectLeases(range, snapshot, pauses, scheduler);
+    // The sort is a generator that yields between its steps, and returns the leases' indexes in ID order.
     const sorting = range.sort();
     let step = sorting.next();
     for (; step.done !== true; step = sorting.next()) if (pauses.due(sortStepWork)) await scheduler.pause();

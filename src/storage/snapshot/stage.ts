@@ -4,8 +4,10 @@
  * installed, and an interrupted or damaged stream leaves nothing behind.
  * Invariants: S2 (corrupt data is never used), R11 (atomic snapshot installation).
  *
- * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls
- * run one at a time, in order.
+ * There is at most one snapshot, which passes through these states. Calls run one at a time, in order.
+ * 1. *Incoming*, from `begin` through each `chunk` to `end`. `abort` removes it.
+ * 2. *Staged*: it is complete and verified, and the node loads it. `discard` removes it.
+ * 3. *Installing*, from `takeStaged` to `finishInstall`, while `MemberStorage` makes it the current generation.
  *
  * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */
@@ -57,10 +59,11 @@ interface IncomingSnapshot {
   readonly directory: string;
   readonly backend: DiskBackend;
   readonly verifier: BackendVerifier;
-  /** The first damage found. */
+  /** The first damage found. All later records are ignored, and `end` reports it. */
   damage?: BackendCorruption | undefined;
   recordCount: number;
   sizeBytes: number;
+  /** The records of the next batch. */
   buffered: RecordOrPack[];
   bufferedBytes: number;
   /** The write of the previous batch. */

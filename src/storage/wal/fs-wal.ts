@@ -1,6 +1,7 @@
 /**
- * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open
- * segment files. After a write fails, all later ones fail too.
+ * The file-based WAL, a sequence of fixed-size *segment* files. `WalTail` plans each write's steps (file operations),
+ * including the *rollover* to the next segment when one is full. This class runs the steps, and manages the open files.
+ * After a write fails, all later ones fail too.
  * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), S4 (failed syncs are never
  * acknowledged), S5 (growth stops before space runs out), R6 (persist before sending), R13 (no participation after data
  * loss).
@@ -48,7 +49,7 @@ interface WalOwner {
   /** Called before a file is created or removed. Rejects after a takeover, which fails the log. */
   assertOwned(): Promise<void>;
   onDamage(description: string): void;
-  /** Whether a failure to create or remove a segment leaves the log usable. A creation is then retried. */
+  /** Called if a segment cannot be created or removed. If true, the log stays usable, and a creation is retried. */
   shouldRetry(error: Error): boolean;
 }
 
@@ -94,6 +95,7 @@ export class FsWal implements Wal {
   readonly #files: SegmentFiles;
   readonly #tail: WalTail;
   readonly #onSpaceLow: (() => void) | undefined;
+  /** The current segment. */
   #fd: number;
   #spare: Spare | undefined;
   #owner: WalOwner | undefined;
@@ -157,7 +159,7 @@ export class FsWal implements Wal {
     return this.#tail.sizeBytes + (this.#spare?.sizeBytes ?? 0);
   }
 
-  /** The preallocated bytes that remain: the rest of the current segment, and the spare. */
+  /** The preallocated bytes that remain: the rest of the current segment, and the spare without header and seal. */
   get reserveBytes(): number {
     return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - PAGE_BYTES - SECTOR_BYTES);
   }
@@ -198,6 +200,8 @@ export class FsWal implements Wal {
 
   /** Verifies all synced data while writes continue, and reports damage through `WalOwner.onDamage`. */
   async scrub(reader: ScrubReader, scheduler: Scheduler): Promise<void> {
+    // While a file is read, it may be deleted, or be written if it was the spare. That would look like damage, so a
+    // finding counts only if `isInUse` still holds afterwards.
     const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
       const path = this.#files.path(number);
       const header = this.#tail.encodeHeader(number, sizeBytes);
@@ -256,7 +260,10 @@ export class FsWal implements Wal {
     return this.#fd;
   }
 
-  /** Ensures that `#spare` is the planned segment. Usually it already exists or is being created. */
+  /**
+   * Makes `#spare` the segment that a rollover needs. Usually it already is, once the background work is done. It is
+   * created here if that has failed, or if the write is too large for a segment of the normal size.
+   */
   #ensureSpare(createStep: CreateStep): Promise<void> {
     const ready = this.#background.then(async () => {
       if (this.#spare?.segment === createStep.segment && this.#spare.sizeBytes === createStep.sizeBytes) return;

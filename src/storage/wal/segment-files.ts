@@ -56,8 +56,8 @@ const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
 export class SegmentFiles {
   readonly directory: string;
   /**
-   * Rejects if another process has taken over the directory. That process calls `fence`, which makes writes to open
-   * descriptors harmless, but not operations on paths.
+   * Rejects if another process has taken over the directory. That process calls `fence`, so our writes to open files
+   * are harmless. Creating, renaming or removing a file would still do harm, so each of these calls this first.
    */
   assertOwned: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
@@ -116,8 +116,9 @@ export class SegmentFiles {
   }
 
   /**
-   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file.
-   * The replacement is skipped on a full disk, where a member must still be able to start.
+   * A previous owner of the directory may only be suspended, and write to its open segments when it resumes. This
+   * replaces a segment with a new file of the same `bytes`, so that such writes go to an unlinked file. That is skipped
+   * on a full disk, where a member must still be able to start.
    */
   async fence(name: string, bytes: Buffer): Promise<void> {
     const segment = parseSegmentName(name);

@@ -1,6 +1,11 @@
 /**
- * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as
- * possible. `GrpcServer` decides when to write.
+ * Connects a client's socket to an HTTP/2 `Connection`, which does no I/O itself.
+ * - Input: each chunk from the socket is parsed, and then the RPCs whose requests it completed are run. A busy
+ *   connection pauses until the next event loop iteration, so that it cannot delay the others.
+ * - Output: frames collect until `GrpcServer` calls `send`, so that many responses share one write. Until the client
+ *   reads them, they count against the *send budget* (`listener/send-budget.ts`).
+ * - Lifetime: the server's *preface*, its first frames, makes the connection usable for a gRPC client. A GOAWAY frame
+ *   tells the client to open another connection, while its open RPCs finish.
  */
 import type { Socket } from 'node:net';
 import {
@@ -32,7 +37,7 @@ import { LivenessTracker } from './liveness-tracker.ts';
 const frameWorkMax = 384;
 /** RPCs of a closed connection that are aborted before yielding to the event loop. */
 const abortsPerIterationMax = 128;
-/** Smaller output is copied, because passing it by reference would pin the whole write buffer. */
+/** Smaller output is copied to the socket, which would otherwise keep a whole write buffer in memory for it. */
 const zeroCopyBytesMin = writerBytes / 4;
 
 /** The state that all connections share. `GrpcServer` implements it. */
@@ -42,13 +47,14 @@ export interface GrpcHost {
   readonly streamLimit: SharedLimit;
   /** Calls `send` at the end of this event loop iteration. A connection requests this at most once until then. */
   requestSend(connection: GrpcConnection): void;
+  /** Reports input. The server then delays all output until it has read the other sockets too. */
   recordRead(): void;
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
 }
 
 /**
- * A redirect refuses a stream so that the client tries another member. A client that sends another RPC within this time
- * probably has no other endpoint, and is not redirected again.
+ * A member that cannot serve *redirects* an RPC: it refuses the stream, and gRPC retries at the next endpoint. If the
+ * client is back within this time, it probably has no other endpoint, and gets an ordinary error instead.
  */
 const retryMsMax = 400;
 
@@ -78,6 +84,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readySinceMs: number;
   /** Whether a request has arrived. */
   isUsed = false;
+  /** The client is this project's Node.js library. */
   #isLibrary = false;
 
   constructor(accepted: AcceptedConnection, host: GrpcHost) {
@@ -102,6 +109,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       this.lastReadMs = performance.now();
       this.#host.recordRead();
       const isComplete = this.#read(chunk);
+      // After a large chunk, more is probably waiting. If this iteration's time is used up, that is read in the next.
       if (isComplete && chunk.length >= largeChunkBytesMin && this.options.scheduler.isSpent()) this.#deferReading();
     });
     this.#socket.on('drain', () => this.requestSend());
@@ -187,8 +195,9 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   /**
-   * Shuts down an idle connection. A client that has used it may be paused, and send a request before it reads the
-   * GOAWAY, so it has until the keepalive timeout. Any other must close the connection or send a request at once.
+   * Sends GOAWAY on an idle connection, and destroys it shortly afterwards if it has never had a request. Any other
+   * client may only be paused, and send a request when it resumes, before it reads the GOAWAY. Such a connection stays
+   * open until the keepalive times out.
    */
   shutdownIdle(): void {
     this.idleSinceMs = Number.POSITIVE_INFINITY;
@@ -211,8 +220,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
   onClose(): void {
-    // This creates the tracker if there is none. Otherwise a late response could create one that never learns of the
-    // close.
+    // The getter creates a tracker if there is none yet. One that was created later would never learn of the close.
     this.liveness.markClosed();
     if (this.http2.streams.abort(abortsPerIterationMax)) setImmediate(() => this.onClose());
   }
@@ -235,7 +243,11 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     socket.end();
   }
 
-  /** Large output is passed by reference if the socket buffers nothing. */
+  /**
+   * Passes the writer's contents to the socket, and leaves the writer empty, because all connections share it. Large
+   * output is not copied if the socket is empty, as the kernel then usually takes it at once. If the kernel takes only
+   * a part, the socket keeps the writer's buffer, and the writer gets a new one.
+   */
   #write(writer: FrameWriter): void {
     const socket = this.#socket;
     if (writer.length < zeroCopyBytesMin || socket.writableLength > 0) {
@@ -253,6 +265,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.accepted.tryReserve(this.#pinnedBytes);
   }
 
+  /** The memory that counts against the send budget: unsent output, and the input of paused RPCs. */
   #countBufferedBytes(): number {
     const { bufferedBytes, unconsumedBytes } = this.http2.streams;
     if (this.#socket.writableLength === 0) this.#pinnedBytes = 0;
@@ -293,7 +306,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     const { unconsumedBytes } = streams;
     this.uploads.recordInput();
     const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
-    // The result is ignored, because flow control has allowed these bytes.
+    // Charge the input that paused RPCs have not read. It cannot be rejected, because flow control has allowed it.
     if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
     if (consumed < chunk.length) this.#deferReading(chunk.subarray(consumed));
     if (this.#readyCalls.length > 0) this.#runReadyCalls();

@@ -41,7 +41,7 @@ export interface GrpcServerOptions extends CallOptions {
   readonly idleMs?: number;
   /** Called for each new connection. See `GrpcConnection.delayPreface`. */
   readonly delayPreface?: () => Promise<void> | undefined;
-  /** Whether clients should use another member. They are made to reconnect meanwhile. */
+  /** Whether clients should use another member. While this holds, `Reconnects` makes them open new connections. */
   readonly isUnavailable?: () => boolean;
 }
 
@@ -61,7 +61,10 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly #writer = new FrameWriter(writerBytes);
   /** Connections with pending output, written together at the end of this event loop iteration. */
   #pendingSends: GrpcConnection[] = [];
-  /** Output waits until all sockets are read. Batching reads and then writes keeps the TLS code in the CPU caches. */
+  /**
+   * A socket was read in this event loop iteration. Output then waits until all are read: doing all reads and then all
+   * writes keeps the TLS code in the CPU caches.
+   */
   #isReading = false;
   readonly #timer: NodeJS.Timeout;
   readonly #reconnects: Reconnects | undefined;
@@ -101,7 +104,10 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     for (const connection of this.#connections) connection.http2.shutdown();
   }
 
-  /** A client that was paused since `drain` may send requests before it reads anything, so it gets the final GOAWAY. */
+  /**
+   * Destroys the remaining connections. A client that has been paused since `drain` may still send requests when it
+   * resumes. Each connection therefore gets a final GOAWAY first, which tells it that these were not processed.
+   */
   close(): void {
     clearInterval(this.#timer);
     this.#reconnects?.close();
@@ -172,7 +178,9 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
       if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
         connection.shutdownIdle();
       } else if (connection.http2.isPingOutstanding) {
-        // Pings are also sent for other reasons, and those must not disconnect a client that is only paused.
+        // A ping may be sent before `intervalMs` of silence, for proxies or to diagnose a lost lease. A client that is
+        // only paused must not be disconnected sooner for that, so the timeout starts after that silence at the
+        // earliest.
         const waitingSinceMs = Math.max(connection.lastPingMs, connection.lastReadMs + intervalMs);
         if (nowMs - waitingSinceMs >= timeoutMs) connection.closeUnresponsive();
       } else if (nowMs - connection.lastPingMs >= Math.min(intervalMs, grpcPingMsMax)) connection.ping(nowMs);

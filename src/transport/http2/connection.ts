@@ -1,7 +1,10 @@
 /**
  * The server side of an HTTP/2 connection (RFC 9113), without I/O: it parses received bytes into requests and
  * serializes responses. It handles frame order, settings, pings and shutdown. A protocol error ends the stream or the
- * connection, as the RFC specifies, and a flood ends the connection (`FloodLimiter`).
+ * connection, as the RFC specifies.
+ *
+ * A client could keep the server busy with cheap frames that carry no request data, such as PING. These *idle frames*
+ * are counted, and too many end the connection (`FloodLimiter`).
  */
 
 import type { Account } from '../../base/shared-limit.ts';
@@ -90,7 +93,10 @@ export class Connection implements FrameSink {
     this.#host.requestSend();
   }
 
-  /** Starts a graceful shutdown with two GOAWAY frames (§6.8), so that open and in-flight requests still complete. */
+  /**
+   * Starts a graceful shutdown (§6.8). A GOAWAY names the last stream that is served, but requests may be on their way.
+   * So the first GOAWAY allows all streams, and a PING follows it. Its acknowledgement triggers `#sendFinalGoAway`.
+   */
   shutdown(): void {
     if (this.ended || this.#shuttingDown) return;
     this.#shuttingDown = true;
@@ -110,6 +116,7 @@ export class Connection implements FrameSink {
 
   // FrameSink
 
+  /** Handles a frame of stream `id`, which is 0 for the connection itself. The payload is `bytes[from, to)`. */
   onFrame(type: number, frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
     if (!this.#settingsReceived) {
       if (type !== frameTypes.settings || (frameFlags & flags.ack) !== 0) {
@@ -117,6 +124,7 @@ export class Connection implements FrameSink {
       }
       this.#settingsReceived = true;
     }
+    // Large headers span several frames, and no other frame may come between these.
     const blockStreamId = this.#blocks.streamId;
     if (blockStreamId !== 0 && (type !== frameTypes.continuation || id !== blockStreamId)) {
       throw protocolError('expected CONTINUATION');
@@ -169,6 +177,7 @@ export class Connection implements FrameSink {
       return;
     }
     this.#floodLimiter.countSettings();
+    // Each setting is a 16-bit ID and a 32-bit value.
     for (let offset = from; offset < to; offset += 6) {
       this.#applySetting(
         ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number),
@@ -204,8 +213,10 @@ export class Connection implements FrameSink {
     if ((frameFlags & flags.ack) === 0) {
       this.#control.queuePing(flags.ack, bytes, from);
       this.#host.requestSend();
-    } else if (!hasPayload(bytes, from, shutdownPayload)) this.isPingOutstanding = false;
-    else if (this.#shuttingDown && this.streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
+    } else if (hasPayload(bytes, from, shutdownPayload)) {
+      const awaitsFinalGoAway = this.#shuttingDown && this.streams.acceptedIdMax === int31Max;
+      if (awaitsFinalGoAway) this.#sendFinalGoAway();
+    } else this.isPingOutstanding = false;
   }
 
   /** Called when the client has seen the first GOAWAY, so all its earlier requests have arrived. */

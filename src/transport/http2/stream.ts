@@ -1,7 +1,12 @@
 /**
  * The server side of an HTTP/2 stream: its flow-control windows and its buffered response, which is either gRPC
  * messages and a status, or HTTP headers and a body. Received bytes go to a `StreamHandler`, which reports when it has
- * consumed them.
+ * consumed them. A *window* is the number of bytes that the receiver still allows (see `streams.ts`).
+ *
+ * A response is not sent at once. It waits here, and the stream enters the connection's `SendQueue`, which later calls
+ * `write` to turn as much into frames as the windows allow.
+ * - gRPC: `sendMessage` or `sendRaw`, then `end`. The frames are HEADERS, DATA, and HEADERS with the status (trailers).
+ * - Other requests: `respond`, `sendRaw`, then `endBody`. The frames are HEADERS and DATA.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
@@ -76,13 +81,13 @@ export class Stream {
   handler: StreamHandler | undefined;
   /** An additional response header. It must be set before anything is sent. */
   extraHeader: ResponseField | undefined;
-  /** What the client may still send if it has not seen that the connection is throttled (`Streams.setThrottled`). */
+  /** The bytes that the client may still send, not counting a reduction by `Streams.setThrottled`. */
   receiveWindow = streamWindowBytes;
   /** A SETTINGS change can make it negative. */
   sendWindow: number;
   /** Bytes received but not consumed. */
   unconsumedBytes = 0;
-  /** The message arriving in parts, which determines how far `consume` opens the window. The handler sets it. */
+  /** Set by the handler for a request that arrives in parts. While that waits for memory, the window stays closed. */
   upload: Upload | undefined;
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
@@ -94,7 +99,7 @@ export class Stream {
   closed = false;
   /** In the connection's `SendQueue`. */
   queued = false;
-  /** When it was queued or last sent data, as the number of times that the connection's window had opened. */
+  /** For `SendQueue`: how often the connection's window had opened when this stream was queued or last sent data. */
   waitingSinceOpening = 0;
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;
@@ -106,8 +111,11 @@ export class Stream {
   #message: Uint8Array = emptyBytes;
   #prefix = 0;
   #messageOffset = 0;
+  /** The messages after the first. Most streams have only one, so this is created on demand. */
   #backlog: MessageQueue | undefined;
+  /** Set by `end`, for gRPC. Its text counts as buffered until it is written. */
   #status: GrpcStatus | undefined;
+  /** Set by `respond`, for other requests. */
   #http: HttpOutput | undefined;
 
   constructor(id: number, owner: StreamOwner, weight: number, sendWindow: number) {
@@ -132,7 +140,7 @@ export class Stream {
     this.#send(chunk, 0);
   }
 
-  /** Copies the first `bytes` of `view` (prefixed messages) to the output. Returns false if they must wait. */
+  /** Like `sendRaw` for the first `bytes` of `view`, but bypasses the queue. Returns false if they must wait. */
   trySend(view: DataView, bytes: number): boolean {
     const isOpen = this.headersSent && !this.closed && !this.ending;
     if (!isOpen || bytes > this.sendWindow || !this.#owner.trySend(this, view, bytes)) return false;
@@ -254,7 +262,10 @@ export class Stream {
     }
   }
 
-  /** Chunks never share a DATA frame, because some clients parse each frame as one JSON value. */
+  /**
+   * Each pass writes one header block or, after these, one DATA frame. Two chunks of the body never share a frame,
+   * because some clients parse each frame as one JSON value.
+   */
   #writeHttp(out: FrameWriter, encoder: HpackEncoder, http: HttpOutput): StopReason {
     for (let frames = 0; this.sendable; frames++) {
       if (out.freeBytes < writeSpaceBytes) return 'full';
@@ -263,10 +274,12 @@ export class Stream {
       const remaining = block === undefined ? this.#message.length - this.#messageOffset : 0;
       if (remaining > 0 && this.#owner.sendWindow <= 0) return 'connection';
       const bytes = Math.max(0, Math.min(remaining, framePayloadBytesMax, this.sendWindow, this.#owner.sendWindow));
+      // The last frame carries END_STREAM. If the body was ended after all of it was sent, that frame is empty.
       const endStream = http.complete && http.headerBlocks.length === 0 && bytes === this.unsentBytes;
       if (block === undefined) this.#writeData(out, bytes, endStream ? flags.endStream : 0);
       else {
         encoder.writeHttpHeaders(out, this.id, block.status, block.fields, endStream);
+        // A status of 1xx is an interim response.
         this.headersSent = block.status >= 200;
       }
       if (endStream) this.#endLocal();
@@ -274,14 +287,19 @@ export class Stream {
     return 'idle';
   }
 
-  /** Writes the response headers. Returns whether messages follow. */
+  /** Writes the response headers, if there is a response yet. Returns whether messages follow. */
   #writeHeaders(out: FrameWriter, encoder: HpackEncoder): boolean {
-    if (this.unsentBytes > 0) encoder.writeHeaders(out, this.id, this.extraHeader);
-    else if (this.#status !== undefined) encoder.writeTrailersOnly(out, this.id, this.#status, this.extraHeader);
-    else return false;
-    this.headersSent = true;
-    if (this.unsentBytes > 0) return true;
-    this.#endLocal();
+    if (this.unsentBytes > 0) {
+      encoder.writeHeaders(out, this.id, this.extraHeader);
+      this.headersSent = true;
+      return true;
+    }
+    if (this.#status !== undefined) {
+      // Without messages, the headers and the status share one frame.
+      encoder.writeTrailersOnly(out, this.id, this.#status, this.extraHeader);
+      this.headersSent = true;
+      this.#endLocal();
+    }
     return false;
   }
 
@@ -291,7 +309,7 @@ export class Stream {
     this.#owner.onResponseEnd(this);
   }
 
-  /** Writes one frame with the next `bytes` of unsent messages. */
+  /** Writes one frame with the next `bytes` of unsent messages. It may begin and end anywhere, even within a prefix. */
   #writeData(out: FrameWriter, bytes: number, frameFlags = 0): void {
     out.writeFrameHeader(bytes, frameTypes.data, frameFlags, this.id);
     this.sendWindow -= bytes;
@@ -301,10 +319,12 @@ export class Stream {
     for (let left = bytes; left > 0;) {
       const message = this.#message;
       const prefix = this.#prefix;
+      // This frame takes [offset, end) of the prefix and the message together.
       let offset = this.#messageOffset;
       const end = Math.min(offset + left, message.length + prefix);
       left -= end - offset;
-      if (offset === 0 && prefix > 0 && end >= prefix) {
+      const takesWholePrefix = offset === 0 && prefix > 0 && end >= prefix;
+      if (takesWholePrefix) {
         out.writeByte(0);
         out.writeUint32(message.length);
         offset = prefix;

@@ -1,4 +1,17 @@
-/** Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and flow control (§5.2). */
+/**
+ * Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and flow control (§5.2).
+ *
+ * The client opens a stream with HEADERS and a higher id than any before. Each side ends its half with END_STREAM, and
+ * the stream is removed when both have, or when either resets it with RST_STREAM.
+ *
+ * A *window* is the number of DATA bytes that the receiver still allows. Each direction has one per stream and one for
+ * the whole connection. This side *refills* its receive windows with WINDOW_UPDATE, and slows a client by not doing so:
+ * - A stream's window is refilled as its handler consumes the bytes, unless its request is an *upload* that waits for
+ *   memory (docs/internals/uploads.md). While any upload waits, the connection is *throttled*: streams start smaller.
+ * - The connection's window is refilled as bytes arrive, unless too many are waiting to be processed.
+ *
+ * Frames that cause work but carry no request data are counted as *idle frames*, of which `FloodLimiter` allows few.
+ */
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import {
   connectionBacklogBytesMax,
@@ -64,7 +77,7 @@ export class Streams implements StreamOwner {
   #isThrottled = false;
   /** Received bytes that paused streams have not processed. */
   unconsumedBytes = 0;
-  /** Bytes of complete requests that wait for admission. */
+  /** Bytes of complete requests that wait in the API's admission queue, because the member is busy. */
   #backlogBytes = 0;
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;
@@ -93,18 +106,19 @@ export class Streams implements StreamOwner {
       throw protocolError('a stream id is used again');
     } else if (id > this.#highestResetId) {
       throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
-    }
-    // These are the trailers of a stream that the server has reset.
-    else {
+    } else {
+      // The client sent these trailers before it saw that the server had reset the stream.
       this.#floodLimiter.countIdleFrame();
     }
   }
 
   onData(frameFlags: number, id: number, chunk: Uint8Array, from: number, to: number): void {
     const length = to - from;
+    // A padded frame begins with a byte that gives the length of the padding at its end. `padding` counts both.
     const padded = (frameFlags & flags.padded) !== 0;
     const padding = padded ? 1 + (from < to ? (chunk[from] as number) : length) : 0;
     if (padding > length) throw protocolError('padding is longer than its frame');
+    // The connection's window counts the frame even if its stream is closed.
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
     this.#refillWindow();
@@ -182,9 +196,9 @@ export class Streams implements StreamOwner {
   }
 
   /**
-   * Lowers or restores the initial window of streams. Otherwise each new stream could send a full window of a message
-   * that has to wait. Closing the connection window instead would also stop the uploads that must finish first, and all
-   * other requests. The client acknowledges each call.
+   * Lowers the initial window of streams while uploads wait, or restores it. Otherwise each new stream could send a
+   * full window of a message for which there is no memory. Closing the connection's window instead would also stop the
+   * uploads that must finish first, and all other requests. Each call sends SETTINGS, which a live client answers.
    */
   setThrottled(isThrottled: boolean): void {
     if (this.ended) return;
@@ -192,8 +206,8 @@ export class Streams implements StreamOwner {
     const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
     this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
     this.#host.requestSend();
-    // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a
-    // refill.
+    // The change also shrinks the windows of open streams (§6.9.2). Only arriving bytes trigger a refill, so a stream
+    // that is left without a window must be refilled now.
     for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
   }
 
@@ -253,7 +267,10 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /** A reset that the server initiates. `FloodLimiter` must not count it: only `Connection.read` catches its errors. */
+  /**
+   * A reset that the server initiates. Unlike `#reject`, it is not counted as an idle frame: counting may throw, and
+   * only `Connection.read` catches that.
+   */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, 'aborted');
     this.#sendReset(stream.id, code);
@@ -323,8 +340,9 @@ export class Streams implements StreamOwner {
   }
 
   /**
-   * Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still
-   * unprocessed. Incomplete messages do not count as such, because they need the window to finish.
+   * Refills the connection's window when half of it is used. This does not wait for handlers to consume the bytes, or
+   * one paused stream would stall all others. It stops only when very many bytes are unprocessed. Those of incomplete
+   * messages are not among them, because such a message needs the window to finish.
    */
   #refillWindow(): void {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;
@@ -343,6 +361,7 @@ export class Streams implements StreamOwner {
   #refillStreamWindow(stream: Stream): void {
     const { upload } = stream;
     if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
+    // A large upload with a reservation gets a larger window, so that it needs fewer round trips.
     const fullBytes = Math.max(
       this.#isThrottled ? smallMessageBytesMax : streamWindowBytes,
       Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes),
@@ -354,7 +373,7 @@ export class Streams implements StreamOwner {
     stream.receiveWindow += increment;
   }
 
-  /** Throws if the stream is idle: only HEADERS may start one. */
+  /** Throws if the client has not opened this stream, which the RFC calls idle. Even ids belong to the server. */
   #checkNotIdle(id: number): void {
     if (id > this.#lastUsedId || id % 2 === 0) throw protocolError('frame on an idle stream');
   }

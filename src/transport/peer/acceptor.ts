@@ -7,7 +7,9 @@
  * acknowledged since the copy. Until its boot is confirmed, a dialer therefore has no effect on Raft, and is not
  * recorded (docs/decisions/0069-clones.md).
  *
- * Each member has one connection for its messages. A new one replaces the old, whose remaining bytes are discarded.
+ * The dialer's first frame, its *hello*, states the connection's purpose (see `handshake/hello.ts`). Most purposes are
+ * one request and one response. For Raft's messages, each member has one lasting connection. A new one replaces the
+ * old, whose remaining bytes are discarded.
  * Invariants: S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  */
 
@@ -72,7 +74,7 @@ export interface AcceptorEvents {
   onUnconfirmed(hello: Hello): void;
   /** Called repeatedly while that does not succeed, with one line for the operator. */
   onStillUnconfirmed(address: string, member: MemberId, text: string): void;
-  /** A dialer that may know more than this member has not completed its handshake. It advertises a valid URL. */
+  /** A handshake has failed, perhaps because this member was removed or replaced. The dialer's URL can be asked. */
   onHandshakeFailed(hello: Hello): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
@@ -104,7 +106,7 @@ export class Acceptor {
   /** Connections that wait for their boot to be confirmed. */
   readonly #unconfirmed = new Map<Channel, { readonly hello: Hello; readonly resume: () => void }>();
   readonly #incoming = new Map<MemberId, IncomingConnection>();
-  /** For each member's latest connected boot. They outlast its connection. */
+  /** The other processes that claimed to be a member during its latest connected boot. Kept after it disconnects. */
   readonly #duplicates = new Map<MemberId, Duplicates>();
   /** Bytes received on message connections that have since closed. */
   readonly #earlierBytes = new Map<MemberId, number>();
@@ -220,7 +222,7 @@ export class Acceptor {
     // 3. Prove this member's secret, without which the dialer does not reveal its own. This cannot wait for step 5,
     // because two members that have just started would each wait to confirm the other.
     this.#sendHello(channel, hello);
-    // A bootstrap probe comes from a member without data, which has no secret yet.
+    // A boot query (`ask`) changes nothing, and usually comes from a member without data, which has no secret yet.
     if (hello.purpose === 'ask') return this.#serveBootQuery(channel, hello.member);
 
     // 4. Check the dialer's secret. If it has rejected our hello instead, it closes the connection without a reason.
@@ -262,7 +264,7 @@ export class Acceptor {
     const duplicates = this.#duplicates.get(member);
     let rejection = busy;
     if (original !== undefined && duplicates !== undefined && hello.token !== 0n) {
-      // The original may stop before its next regular ping, and the overlap would then leave no evidence.
+      // Only a pong proves that the original still runs. It may stop before the next regular ping, so send one now.
       if (duplicates.add(hello)) original.channel.ping();
       if (duplicates.overlapMs(hello) >= duplicatePings * this.#context.timings.pingMs) {
         const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
@@ -293,8 +295,8 @@ export class Acceptor {
   }
 
   /**
-   * A probe asks whether we have seen the dialer before. Until the local data is loaded we would always say no, and so
-   * could admit a member that has lost its data (S6).
+   * A boot query asks whether we have seen the dialer before. Until the local data is loaded we would always say no,
+   * and a member that has lost its data would then start as if it were new (S6).
    */
   #checkBootQuery(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#context.local;
@@ -397,8 +399,8 @@ export class Acceptor {
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(hello);
-    // When a rotation ends the trust in this connection's certificate, the dialer is asked to move to a new one first.
-    // A member of 0.6 would close the connection at once instead, and a leader would lose all its links together.
+    // When the cluster's CA is replaced, this connection is soon closed, so the dialer is asked to move to a new one. A
+    // member of 0.6 does not know `redial` and would close at once, so that a leader would lose all its links together.
     if (!hello.release.startsWith('0.6.')) void channel.distrusted.then(() => channel.write('redial', () => {}));
     void channel.stopped.then(() => {
       if (this.#context.local.isMember(member)) {
@@ -446,7 +448,10 @@ export class Acceptor {
     });
   }
 
-  /** The port may also accept plain connections, which prove nothing, while a cluster is being converted. */
+  /**
+   * Answers a newcomer (`inquiry.ts`). Only its TLS certificate shows that it has the cluster file. While a cluster is
+   * being converted to such a file, the port also accepts plain connections, which must get no answer.
+   */
   async #serveInquiry(channel: Channel, socket: Socket): Promise<void> {
     const { answerInquiry } = this.#options;
     if (answerInquiry === undefined || !(socket instanceof TLSSocket)) {

@@ -1,7 +1,13 @@
 /**
  * A framed connection between two members, with keepalive and backpressure. Frames are either pulled with `read`
- * (handshakes, probes, snapshots) or pushed to a `consume` callback (messages). A connection that stays silent is
- * closed, even if TCP would wait forever.
+ * (handshakes, boot queries, snapshots) or pushed to a `consume` callback (messages).
+ *
+ * A ping carries the sender's time, which the pong echoes. Frames arrive in order, so a pong also proves that
+ * everything before its ping was read. Pings serve three purposes:
+ * - Keepalive: a connection that stays silent is closed, even if TCP would wait forever.
+ * - Flow control: only a *window* of unacknowledged bulk messages, such as log entries, may be in flight, so that a
+ *   heartbeat does not wait long behind them (`SendWindow`).
+ * - `delivered`, which waits until the other side has read everything.
  */
 import type { Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
@@ -113,6 +119,7 @@ export class Channel {
       // This process was suspended. The peer's data may be waiting in the socket, so the silence proves nothing.
       if (nowMs - lastTickMs > timings.pingMs * 2) this.#lastActivityMs = nowMs;
       lastTickMs = nowMs;
+      // Nor does it prove anything while this side is not reading.
       const isPaused = this.#socket.isPaused();
       if (!isPaused && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.destroy('keepalive timed out');
       if (this.#socket.writableLength === 0) this.ping();
@@ -220,7 +227,7 @@ export class Channel {
     if (this.#consumer !== undefined && chunk.length >= largeChunkBytesMin) this.#pace(chunk.length);
   }
 
-  /** Pauses reading until the next event loop iteration once this iteration's budget is spent. */
+  /** A fast peer could occupy the event loop, so reading pauses until the next iteration after a limit of bytes. */
   #pace(bytes: number): void {
     if (this.#iterationBytes === 0) {
       setImmediate(() => {
@@ -240,6 +247,7 @@ export class Channel {
         this.#socket.resume();
         return;
       }
+      // A string describes why the bytes are invalid.
       if (typeof frame === 'string') this.destroy(frame);
       else if (frame.type === 'ping' || frame.type === 'pong') this.#onPingOrPong(frame);
       else if (frame.type === 'part') this.#onFragment(frame.body);
@@ -265,8 +273,8 @@ export class Channel {
     const sentMs = frame.body.byteLength === 8 ? frame.body.readDoubleLE(0) : Number.NaN;
     if (Number.isNaN(sentMs)) this.destroy('malformed ping');
     else if (frame.type === 'pong') this.#onPong(sentMs);
-    // Pongs are not queued up for a peer that does not read. A pending write alone is no reason to skip one: TLS
-    // completes every write asynchronously, and a peer whose window is full would wait until its next keepalive.
+    // A peer that pings but does not read must not fill our memory, so a full socket gets no pong. One with only a
+    // write pending, as is usual with TLS, gets it: a peer whose window is full would otherwise stall.
     else if (!this.#socket.writableNeedDrain) this.write('pong', (writer) => writer.f64(sentMs));
   }
 
@@ -278,7 +286,8 @@ export class Channel {
       return;
     }
     if (this.#delivery !== undefined && sentMs >= this.#delivery.sinceMs) this.#delivery.resolve();
-    if (this.#window.acknowledge(sentMs, nowMs)) {
+    const acknowledgesBulkData = this.#window.acknowledge(sentMs, nowMs);
+    if (acknowledgesBulkData) {
       this.#requestAcknowledgement();
       this.onDrain?.();
     } else this.onRoundTrip?.(nowMs - sentMs);

@@ -4,7 +4,12 @@
  * thrown.
  * Invariants: S6 (wrong data directories are rejected).
  *
- * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
+ * Each member has a secret, which the others learn on first contact (`handshake/secrets.ts`). The handshake is:
+ * 1. The dialer sends a `hello` with its identity, its boot and a random challenge.
+ * 2. The acceptor sends a `refusal`, or its own `hello` with a proof of its secret for that challenge.
+ * 3. The dialer checks both, sends the secrets that it knows (`marks`), and records the acceptor's boot.
+ *
+ * A boot query (purpose `ask`, see `boot-query.ts`) has no challenge, sends no secrets and records nothing.
  */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
@@ -34,14 +39,15 @@ export interface PeerContext extends DialOptions {
   readonly knownBoots: KnownBoots;
   /** Undefined before `Peers.start`, when only boot queries are sent and answered. */
   secrets(): PeerSecrets | undefined;
-  /** See `Acceptor.claimedUrls`. */
+  /** The URLs advertised by processes that have connected as this member, but that we have not reached by dialing. */
   claimedUrls(member: MemberId): readonly string[];
 }
 
 /**
- * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from
- * the dialed member during the handshake, and only such a rejection can stop this member. A rejection after the
- * handshake is never authenticated; if its cause persists, the next handshake reports it again.
+ * A rejection at one of a member's URLs. `by` is the rejecting side. Some rejections, such as "you were removed", stop
+ * this member, so an impostor must not be able to send them. They count only if `isAuthenticated`: they provably came
+ * from the dialed member. A rejection after the handshake never is, but the next handshake repeats it if its cause
+ * persists.
  */
 export interface DialRejection {
   readonly url: string;
@@ -65,8 +71,9 @@ export interface DialEvents {
 }
 
 /**
- * Dials a member at each of its URLs in turn. Only if there is no sign of it there, it may have moved, and the URL that
- * an unconfirmed boot advertises is dialed. `signal` aborts at once.
+ * Dials a member at each of its known URLs in turn. If it has moved, it can be reached only at the URL that it
+ * advertised when it connected to us. But a clone advertises its own URL too, so such a URL is dialed only if there is
+ * no sign of the member at the known ones. `signal` aborts at once.
  */
 export async function dial(
   context: PeerContext,
@@ -79,6 +86,7 @@ export async function dial(
   if (!results.some(isSignOfMember)) {
     results.push(...(await dialUrls(context.claimedUrls(peer.member).filter((url) => peer.isAlternative(url)))));
   }
+  // A rejection at any URL says more than a failure to connect at the last.
   const last = results.at(-1) ?? { type: 'failed', reason: 'stopped' };
   return last.type === 'failed' ? (results.findLast(({ type }) => type === 'rejected') ?? last) : last;
 
@@ -101,7 +109,10 @@ export async function dial(
   }
 }
 
-/** A member that is loading its data is `notReady`. One that is suspended accepts the connection and stays silent. */
+/**
+ * Whether the member seems to run at the dialed URL, even if no connection resulted. While it loads its data, it
+ * responds with `notReady`. While it is suspended, its kernel accepts the connection, and the handshake times out.
+ */
 function isSignOfMember(result: DialResult): boolean {
   if (result.type === 'failed') return result.reason.endsWith(handshakeTimedOut);
   return result.type === 'open' || result.rejection.reason === 'notReady' || result.rejection.reason === 'busy';
@@ -124,6 +135,7 @@ async function handshake(
   const timer = setTimeout(() => channel.destroy(handshakeTimedOut), context.timings.handshakeMs);
   const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
+    // The lowest bit is set, because 0 on the wire means that there is no challenge.
     const challenge = purpose === 'ask' ? undefined : randomBytes(8).readBigUInt64LE() | 1n;
     const hello = { ...createHello(context.local, peer.member, purpose), challenge };
     channel.write('hello', (writer) => writeHello(writer, hello));
@@ -156,6 +168,7 @@ async function completeHandshake(
 ): Promise<DialResult> {
   const secrets = context.secrets();
   const rejected = (by: DialRejection['by'], rejection: Rejection): DialResult => {
+    // With a cluster file, only members have certificates that pass the TLS handshake.
     const hasCertificate = context.local.hasClusterFile === true && url.startsWith('https:');
     const isAuthenticated = by === 'peer' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
     return { type: 'rejected', by, isAuthenticated, url, rejection };
@@ -184,7 +197,10 @@ async function completeHandshake(
   return { type: 'open', channel, url, remoteHello };
 }
 
-/** Persists a confirmed boot before any of its messages is read (S6). Returns a rejection if that fails. */
+/**
+ * Persists a member's boot before any of its messages is read, so that an older copy of its directory is recognized
+ * later (S6). Returns a rejection if that fails.
+ */
 export async function recordBoot(context: PeerContext, { member, boot, token }: Hello): Promise<Rejection | undefined> {
   try {
     await context.knownBoots.record(member, boot, token);

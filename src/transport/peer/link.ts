@@ -6,8 +6,10 @@
  * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it
  * fails, because stale messages are of no use to a returning peer.
  *
- * When a rotation ends the trust in a connection, the link moves to a new one and loses no message. A lost message
- * would leave a forwarded write without a response, and a broken connection makes a follower suspect its leader.
+ * When the cluster's CA is replaced, connections with the old certificates are closed after a few seconds. A lost
+ * message would leave a forwarded write without a response, and a broken connection makes a follower suspect its
+ * leader. So the link *moves* before that: it dials a successor, empties the old connection, and continues on the new
+ * one.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
@@ -52,7 +54,7 @@ export interface LinkEvents {
 
 export class Link {
   readonly peer: PeerEndpoints;
-  /** Our `steadyClockMs` minus the member's, according to its last handshake. */
+  /** Our `steadyClockMs` minus the member's at its last handshake. Auth tokens are dated by that clock. */
   clockOffsetMs = 0;
   readonly #context: PeerContext;
   readonly #events: LinkEvents;
@@ -109,10 +111,10 @@ export class Link {
   send(message: PeerMessage): void {
     if (this.#stop.signal.aborted) return;
     if (this.#remoteHello === undefined) {
-      // A report that has waited for the connection would distort the round-trip time.
+      // Health reports measure the round-trip time, which one that has waited for the connection would distort.
       if (message.type === 'health') return;
     } else if (this.#remoteHello.newestFormat < this.#context.local.dataFormat) {
-      // The next handshake reports the cause.
+      // Our data format has risen beyond what the member's release can read. The next handshake reports that.
       return void this.#channel?.destroy('the member no longer reads our data');
     }
     if (!this.#outbox.push(message, this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax)) {
@@ -168,6 +170,7 @@ export class Link {
     if (frames.length > 0) channel.send(frames);
   }
 
+  /** The link's main loop: dial, send until the connection and any successors have ended, wait, and dial again. */
   async #run(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
@@ -217,18 +220,21 @@ export class Link {
     });
     this.#events.onOpen();
     this.#flush();
+    // Wait until the connection closes, or either side stops trusting the other's certificate, which starts a move.
     const closed = channel.closed.then(() => this.#onClosed(channel));
     await Promise.race([closed, channel.distrusted, redial.promise]);
     const successor = await this.#dialSuccessor(channel);
     if (successor === undefined) await closed;
-    // The acceptor closes the old connection when it takes the new one. If this side did, the link would count as lost.
+    // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the acceptor
+    // would report the link as lost. So this only makes sure that it does not outlast its successor.
     else void successor.channel.closed.then(() => channel.destroy('replaced by a newer connection'));
     return successor;
   }
 
-  /** Dials again for as long as `channel` is open. */
+  /** Dials the connection that replaces `channel`. Returns undefined if `channel` closes before that succeeds. */
   async #dialSuccessor(channel: Channel): Promise<Connection | undefined> {
-    // The acceptor discards what it has not read from the old connection, so that must be empty first.
+    // When the handshake completes, the acceptor discards what it has not read from the old connection. So just before
+    // that, send all queued messages there, hold back new ones, and wait until all have been read.
     const onAuthenticated = (): Promise<void> => {
       if (channel.closeReason === undefined) channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
       this.#isPaused = true;
@@ -248,7 +254,8 @@ export class Link {
     if (this.#channel !== channel) return;
     this.#channel = undefined;
     this.#remoteHello = undefined;
-    // The first message may be partly sent, and the next connection could not complete it.
+    // The first queued message may be partly sent, and the next connection could not complete it. Those that a move has
+    // held back are whole, and are kept.
     if (!this.#isPaused) this.#droppedMessages += this.#outbox.clear();
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight
     // loop.

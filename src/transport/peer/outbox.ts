@@ -30,6 +30,7 @@ interface Batch {
 /** Dequeued batches are removed from their array once there are this many. */
 const dequeuedBatchesMax = 1024;
 
+/** A FIFO queue of encoded messages. Small consecutive ones are joined into one batch. */
 class Lane {
   readonly #isBulk: boolean;
   readonly #writer = new FrameWriter();
@@ -45,6 +46,7 @@ class Lane {
 
   /** Returns false for a message that is too large. */
   push(message: PeerMessage): boolean {
+    // `seal` adds a frame's checksum. That is put off for a frame that may be split, as each fragment gets its own.
     const frame = this.#writer.unsealed('message', (writer) => writePeerMessage(writer, message));
     const { pieces, bytes } = frame;
     // The receiver reassembles one frame at a time, so only one lane may use fragments.
@@ -127,6 +129,7 @@ export class Outbox {
   /** Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large. */
   push(message: PeerMessage, bytesMax: number): boolean {
     const lane = messageTypes[message.type].isUrgent ? this.#urgent : this.#bulk;
+    // A message counts as at most half of the limit, because one that is larger than the limit must be sent too.
     if (lane.bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return false;
     return lane.push(message);
   }
@@ -144,6 +147,7 @@ export class Outbox {
     return frames;
   }
 
+  /** Fragments are as large as `freeBytes` allows, within the limits of their size. */
   #takeBulk(freeBytes: number): FrameBytes | undefined {
     if (freeBytes <= 0) return undefined;
     return this.#bulk.take(Math.min(peerPartBytes, Math.max(peerPartBytesMin, Math.floor(freeBytes))));

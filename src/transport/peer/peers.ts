@@ -1,10 +1,12 @@
 /**
  * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the
- * `Acceptor` for incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is
- * empty, then `start`, and finally `close`.
+ * `Acceptor` for incoming connections, and snapshot streams. Call `listen`, then `decideFirstStart` if the data
+ * directory is empty, then `start`, and finally `close`.
  * Invariants: S6 (wrong data directories are rejected).
  *
- * Members remember each other's boots to detect a stale or emptied data directory.
+ * Members remember each other's boots. One that returns with an emptied directory, or an old copy of it, could
+ * contradict its earlier votes. So its peers reject its handshake, and it must exit, as a removed member must. Such a
+ * rejection is *fatal*. Until `start`, this member's boot is 0, and it exchanges only boot queries (`boot-query.ts`).
  */
 
 import { setMaxListeners } from 'node:events';
@@ -243,17 +245,19 @@ export class Peers implements PeersPort {
   }
 
   /**
-   * A member learns that it was removed, or runs on an old copy, only by dialing. It may know no current address, so it
-   * asks a dialer with a newer member list (V15, S6). Without a cluster file, only a member that knows no other's
-   * secret would believe the response.
+   * A member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But all
+   * the addresses that it knows may be outdated. So if a process with a newer member list has dialed it in vain, it
+   * dials that one back.
    */
   async #askDialer({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
+    // The rejection of a boot query has no proof of a secret. It is believed only with a cluster file, where TLS
+    // authenticates the sender, or while this member knows no secret but its own.
     const mayTrust = hasClusterFile === true || this.#context.secrets()?.known.size === 1;
     if (mayTrust && boot > 0 && membershipVersion > info.membershipVersion) await this.askIfOutdated(member, url);
   }
 
-  /** Reports a fatal rejection if that member knows this one to be removed or stale. A probe records nothing. */
+  /** Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. */
   async askIfOutdated(member: MemberId, url: string): Promise<void> {
     if (this.#queriedMembers.has(member)) return;
     this.#queriedMembers.add(member);
@@ -310,6 +314,7 @@ export class Peers implements PeersPort {
     }
     for (const [member, link] of this.#links) {
       const endpoints = this.#endpoints.get(member);
+      // A link is closed if its member has a new first URL, or has left the list.
       if (endpoints === link.peer) continue;
       this.#links.delete(member);
       void link.close();
@@ -339,6 +344,7 @@ export class Peers implements PeersPort {
     });
   }
 
+  /** Anything may respond at a member's address, so a rejection is fatal only if it is authenticated (S9). */
   #onDialRejected(member: MemberId, { url, by, isAuthenticated, rejection }: DialRejection): void {
     const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
     const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;

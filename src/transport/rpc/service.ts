@@ -1,6 +1,10 @@
 /**
  * The interface between the services and a transport (gRPC or the JSON gateway). Services see method names and encoded
  * messages; framing, flow control and sockets belong to the transport.
+ *
+ * A `Method` is unary (one request, one `Reply`), server-streaming (one request, responses through `Outgoing`) or
+ * bidirectional (requests through `Incoming` too). Each gets an `RpcContext`. Not every transport has the optional
+ * members, most of which are faster forms of a required one.
  */
 import type { RpcError } from './status.ts';
 import { toPromise, type Waiter } from './waiter.ts';
@@ -44,8 +48,8 @@ export interface RpcContext {
   /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
   /**
-   * Reports that the request waits for admission or, with negative `bytes`, no longer does. The transport then slows
-   * the client down.
+   * A busy member makes writes wait in its admission queue. This reports that a request of `bytes` has entered that
+   * queue or, if negative, has left it. The transport slows down a client that has many bytes there.
    */
   addBacklog?(bytes: number): void;
   /** The common name of the client certificate, if it may be used for authentication. */

@@ -1,6 +1,8 @@
 /**
  * Performs the TLS handshakes of the client ports or the peer ports, including outgoing peer connections, and reloads
- * their certificate files.
+ * their certificates. These are the *material* (`material.ts`), which has one of two sources:
+ * - Files that etcd's flags name. The operator replaces them, and is warned before they expire.
+ * - With a cluster file, the member issues and renews its own certificates. `TlsMaterial.issued` is then set.
  */
 
 import { isIP, type Socket } from 'node:net';
@@ -36,10 +38,11 @@ interface Reloadable<T> {
 export class TlsAcceptor {
   readonly #settings: TlsSettings;
   readonly #log: TlsLog;
+  /** It never listens: `accept` hands it sockets that a listener has accepted. */
   readonly #server: Server;
   readonly #policy: CertificatePolicy;
   readonly #queue: HandshakeQueue;
-  /** Callbacks of the handshakes in progress, by `connectionKey`. */
+  /** Callbacks of the handshakes in progress, by `connectionKey`, because `#server` reports only the new TLS socket. */
   readonly #handshakes = new Map<string, (secure: TLSSocket) => void>();
   /** The certificates, keys and CAs, and the serial numbers of revoked certificates. */
   readonly #material: Reloadable<TlsMaterial>;
@@ -53,8 +56,8 @@ export class TlsAcceptor {
   #reloading: Promise<void> = Promise.resolve();
 
   /**
-   * Rejects with a `TlsConfigError`; if `strict`, also for a peer certificate that no member accepts. `load` replaces
-   * the certificate files.
+   * Loads the certificates, or rejects with a `TlsConfigError`. If `strict`, a peer certificate that no member would
+   * accept is an error too. Pass `load` to take the material from elsewhere than the files in `settings`.
    */
   static async open(
     settings: TlsSettings,
@@ -90,7 +93,7 @@ export class TlsAcceptor {
     });
     this.#server.on('secureConnection', (secure: TLSSocket) => this.#afterHandshake(secure));
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, secure: TLSSocket) => {
-      // A newcomer closes its port in the middle of handshakes once it is admitted.
+      // With a cluster file, a newcomer that has been enrolled drops the handshakes that it has in progress.
       const isRoutine = error.code === 'ECONNRESET' && this.#material.value.issued !== undefined;
       if (isRoutine) secure.destroy();
       else this.#reject(secure, `the handshake failed: ${error.message}`);
@@ -109,7 +112,8 @@ export class TlsAcceptor {
   accept(socket: Socket, callback: (secure: TLSSocket) => void): void {
     this.#queue.add(socket, (done) => {
       const key = connectionKey(socket);
-      // A client that distrusts the server only closes its side, and would keep its place in the queue.
+      // A client that rejects our certificate may only close its side. The half-open socket would then keep its place
+      // among the limited handshakes of `#queue`, so half-open sockets are allowed only after the handshake.
       const { allowHalfOpen } = socket;
       socket.allowHalfOpen = false;
       this.#handshakes.set(key, (secure) => {
@@ -207,8 +211,8 @@ export class TlsAcceptor {
       callback(secure);
       return;
     }
-    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for
-    // it. Leasehold's own clients ask by offering `diagnosisProtocol` in ALPN.
+    // The client should learn why it is rejected, but Node cannot send a TLS alert at this point. Plain text would be a
+    // protocol error to most clients, so only leasehold's own get it. They offer `diagnosisProtocol` in ALPN.
     const readsText = secure.alpnProtocol === diagnosisProtocol;
     this.#reject(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
   }

@@ -1,6 +1,10 @@
 /**
  * The certificates of a cluster as files: a folder for each member and client, and `authority` for the CAs. Changes
  * stay in memory until `write`. Methods throw a `TlsConfigError` or a `PemError`.
+ *
+ *     authority/   clients-ca and members-ca, each as .crt and .key
+ *     MEMBER/      server and peer as .crt and .key, copies of both CA certificates, and tls.env
+ *     CLIENT/      client as .crt, .key and .p12, and ca.crt
  */
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
@@ -145,9 +149,9 @@ export class CertificateFolder {
 
   #loadAuthority(name: AuthorityName): Identity {
     const path = this.#authorityPath(name);
-    const [missing, alsoMissing] = [`${path}.crt`, `${path}.key`].filter((file) => !this.#files.has(file));
-    if (alsoMissing !== undefined) this.#createAuthority(name);
-    else if (missing !== undefined) throw new TlsConfigError(`${missing} is missing; restore it to issue certificates`);
+    const missing = [`${path}.crt`, `${path}.key`].filter((file) => !this.#files.has(file));
+    if (missing.length === 1) throw new TlsConfigError(`${missing[0]} is missing; restore it to issue certificates`);
+    if (missing.length === 2) this.#createAuthority(name);
     const ca = this.#readIdentity(path);
     const [certificate] = ca.chain;
     if (!certificate.ca) {
@@ -215,7 +219,9 @@ function issueChain(ca: Identity, caPath: string, request: CertificateRequest): 
     const { cert, key } = newCertificate(ca, request, Date.now());
     const intermediates: X509Certificate[] = [];
     for (const each of ca.chain) {
-      if (each.checkIssued(each) || intermediates.at(-1)?.checkIssued(each) === false) break;
+      const isRoot = each.checkIssued(each);
+      const isUnrelated = intermediates.at(-1)?.checkIssued(each) === false;
+      if (isRoot || isUnrelated) break;
       intermediates.push(each);
     }
     return { cert: [cert, ...intermediates].join(''), key };

@@ -1,4 +1,9 @@
-/** Loads the certificates, keys, CAs and CRLs of the client or peer ports, and verifies them before they are used. */
+/**
+ * Loads the certificates, keys, CAs and revocation lists (CRLs) of the client or peer ports from the files that etcd's
+ * flags name, and verifies them before they are used. Both kinds of port have the same flags but for a `prefix`:
+ * `--cert-file` is for the client ports, and `--peer-cert-file` for the peer ports. A member also dials its peers. It
+ * then presents `--peer-client-cert-file` if that is set, and otherwise the certificate with which it listens.
+ */
 import { constants, type KeyObject, type X509Certificate } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -115,14 +120,16 @@ function loadOwnCertificate(
 }
 
 /**
- * Returns warnings if others may reject a certificate of this member. Other members are assumed to have the same CA
- * file and allowed names. The CAs that clients trust are unknown.
+ * Verifies a certificate of this member as the other end would, and returns warnings if that may reject it. Other
+ * members are assumed to have the same CA file and allowed names. Which CAs clients trust is unknown, so on a client
+ * port an untrusted issuer is no reason for a warning.
  */
 async function verifyOwn(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
   // Cipher suites restrict only the key type of the server.
   const options = role === 'server' ? own.options : { ...own.options, ciphers: undefined };
   const rejection = await verifyCertificate(options, role);
-  if (settings.prefix === '') {
+  const isClientPort = settings.prefix === '';
+  if (isClientPort) {
     if (rejection === undefined || rejection.kind === 'untrusted') return [];
     return [`${own.name}: clients may reject this certificate: ${rejection.reason}`];
   }

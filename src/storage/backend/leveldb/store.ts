@@ -2,6 +2,9 @@
  * The LevelDB part of the backend: one synced batch at a time, and consistent reads for snapshots. `BackendVerifier`
  * verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is rebuilt
  * instead. Invariants: S1 (a write is synced before it resolves), D3 (a batch is atomic).
+ *
+ * LevelDB appends each batch to its own *log*, and later moves the records to sorted files, its *tables*. It compacts
+ * and deletes tables in the background. To load faster, a start parses the tables itself (`readTables`).
  */
 
 import { Level } from 'level';
@@ -27,10 +30,7 @@ export interface BackendSnapshot<Item = BackendRecord> {
  * An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key.
  */
 const familiesMax = 16;
-/**
- * Limits the attempts of `pinTables`. If its last list is outdated, the caller of `readTables` falls back to an
- * iterator.
- */
+/** The attempts of `pinTables`. If the tables keep changing, `readTables` may give up, and LevelDB reads them. */
 const listAttemptsMax = 10;
 
 type LevelSnapshot = ReturnType<Database['snapshot']>;
@@ -48,7 +48,7 @@ export class LevelStore {
    * when it opens.
    */
   #isInTables = true;
-  /** The bytes with which LevelDB's newest log ends. Unknown after `compact`, which starts an empty log. */
+  /** The last bytes of LevelDB's log, by which a scrub detects truncation. Unknown after `compact` starts a new log. */
   #lastWritten: Uint8Array | undefined;
   #activeCompactions = 0;
 
@@ -78,7 +78,7 @@ export class LevelStore {
     });
     await store.open();
     try {
-      // Reopen the database, so that the deletions are flushed to a table too.
+      // An old release may have left part of a batch. Its deletion goes to the log, and reopening moves it to a table.
       if (await dropPartialBatch(store)) await store.close().then(() => store.open());
       return new LevelStore(store, directory, await openDirectory(directory), scheduler);
     } catch (error) {
@@ -129,7 +129,8 @@ export class LevelStore {
       const tables = await tablesInUse(this.directory, this.scheduler, names).catch(() => undefined);
       if (tables === undefined) return undefined;
       const all = { directory: this.directory, tables };
-      // The first record holds the digest, so an equal first record proves that LevelDB sees the same data.
+      // Check that the tables show the same state as LevelDB does. The first record holds the digest of the whole
+      // state, so it is enough to compare that one.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       const compareFirst: RecordVisitor = ({ value }) => {
@@ -201,7 +202,7 @@ function asNative(store: Database): NativeMethods {
 
 /**
  * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right
- * after opening, so the list can change at any time.
+ * after opening, so the tables are listed before and after the iterator is created, until both lists are equal.
  */
 async function pinTables(store: Database) {
   for (let attemptsLeft = listAttemptsMax; ; attemptsLeft--) {

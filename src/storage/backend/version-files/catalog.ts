@@ -1,7 +1,11 @@
 /**
- * The catalog is a set of LevelDB records that list the backend's version files, and the versions swept from each. The
- * records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
- * layouts. Each ends in a CRC-32, like those of `core/store/records/records.ts`.
+ * The catalog is a set of LevelDB records that describe the backend's version files. Those files are append-only, so a
+ * version that is *swept* (deleted by compaction) stays in its file, and the catalog lists it as swept. Each file has:
+ * - One `swept` record for each backend write that swept versions from it, with the positions of those versions.
+ * - One `file` record after these, with its number and sizes.
+ *
+ * The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes
+ * their layouts. Each ends in a CRC-32, like those of `core/store/records/records.ts`.
  * Invariants: S2 (corrupt data is never used), D3 (replay is idempotent).
  */
 
@@ -15,12 +19,12 @@ import { VersionFileError } from '../errors.ts';
 
 /** The catalog's keys are in [from, to). */
 export const catalogRange = { from: Uint8Array.of(VERSION_FAMILY, 0xff), to: Uint8Array.of(VERSION_FAMILY + 1) };
-/** A version's key without its family. The body of a `swept` record is a list of these. */
+/** The *position* of a version is its revision and sub-revision, which is its record's key without the family byte. */
 export const positionLayout = defineLayout({ revision: 8, sub: 4 });
 export const POSITION_BYTES = positionLayout.size;
 /**
- * `prefix` is `catalogRange.from`. A file holds the versions from its own `first` up to that of the next file.
- * `n` numbers its `swept` records from 0.
+ * The key of both kinds of record. `prefix` is `catalogRange.from`. `first` is a position that identifies the file: it
+ * holds the versions from there up to the `first` of the next file. `n` numbers the file's `swept` records from 0.
  */
 const catalogKey = defineLayout({ prefix: 2, first: POSITION_BYTES, n: 4 });
 /** Takes the place of `n` in the key of a `file` record, which therefore sorts after the file's `swept` records. */
@@ -98,6 +102,7 @@ export function encodeSweptRecord(file: VersionFile, n: number, positions: Uint8
   return sealRecord({ bytes, keyLength: catalogKey.size });
 }
 
+/** The deletions that remove a file from the catalog. */
 export function* removalOps(file: VersionFile): Generator<BackendOp> {
   for (let n = 0; n < file.sweptListCount; n++) yield { key: allocateRecord(file, n, 0), value: undefined };
   yield { key: allocateRecord(file, FILE_RECORD_NUMBER, 0), value: undefined };
@@ -126,17 +131,13 @@ export class CatalogReader {
     const n = bytes.readUInt32BE(catalogKey.n);
     const body = bytes.subarray(catalogKey.size, -CRC_BYTES);
     const swept = this.#swept;
-    if (n === swept.length && body.length % POSITION_BYTES === 0) {
+    const isNextSweptRecord = n === swept.length && body.length % POSITION_BYTES === 0;
+    if (isNextSweptRecord) {
       swept.push(new Uint8Array(body));
       return undefined;
     }
-    if (
-      n !== FILE_RECORD_NUMBER ||
-      body.length !== fileBody.size ||
-      body.readUInt32BE(fileBody.sweptListCount) !== swept.length
-    ) {
-      throw catalogError(record);
-    }
+    const isFileRecord = n === FILE_RECORD_NUMBER && body.length === fileBody.size;
+    if (!isFileRecord || body.readUInt32BE(fileBody.sweptListCount) !== swept.length) throw catalogError(record);
     this.#swept = [];
     const file = {
       number: readUint64(body, fileBody.number),

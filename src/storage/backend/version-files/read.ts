@@ -1,6 +1,9 @@
 /**
- * Reads the backend's version files, skipping the versions that the catalog lists as swept. A file that is missing,
- * short or unreadable counts as damage.
+ * Reads the backend's version files. They still contain versions that were *swept* (deleted by compaction), so the
+ * reader skips those that the catalog lists. A file that is missing, short or unreadable counts as damage.
+ *
+ * A start uses `visitVersions`, which reads synchronously through one reused buffer, a `FileWindow`. Snapshots and
+ * merges use `readVersionChunks`, which reads whole files asynchronously.
  * Invariants: S2 (corrupt data is never used).
  */
 
@@ -47,9 +50,9 @@ type PackVisitor = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<number | string>;
 
 /**
- * Visits the records, and returns false if `visit` stopped the scan. It blocks, so use it only at startup. Set
- * `verifiesDigest` if the caller verifies the backend's digest before using any record; the checksums of files without
- * swept versions are then skipped.
+ * Passes each pack of live versions to `visit`, and returns false if that stopped the scan. Set `verifiesDigest` if the
+ * caller checks the backend's digest before it uses any record. The digest covers all live versions, so the checksums
+ * of a file that has no others are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,
@@ -61,7 +64,8 @@ export async function visitVersions(
   for (const { file, swept } of files) {
     const name = fileName(file.number);
     const positions = await decodePositions(swept, scheduler);
-    const versions = new LiveVersions(name, window, positions, !verifiesDigest || swept.length > 0);
+    const needsChecksums = !verifiesDigest || swept.length > 0;
+    const versions = new LiveVersions(name, window, positions, needsChecksums);
     const scan = (): Promise<boolean> => scheduler.runSteps('background', versions.visitInSteps(visit));
     const result = window.withFile(join(directory, name), file.length, scan);
     if (!(await result.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
@@ -70,7 +74,7 @@ export async function visitVersions(
   return true;
 }
 
-/** Yields the records in non-empty chunks of limited size, which the caller may retain. */
+/** Yields the live versions in non-empty chunks, which the caller may retain. `read` overrides how files are read. */
 export async function* readVersionChunks(
   { directory, files }: VersionFileSet,
   scheduler: Scheduler,
@@ -97,8 +101,12 @@ export async function* withVersions(
   const catalog = new CatalogReader();
   for await (const chunk of chunks) {
     const from = chunk.findIndex(isCatalogRecord);
-    if (from !== 0) yield from < 0 ? chunk : chunk.slice(0, from);
-    if (from < 0) continue;
+    if (from < 0) {
+      yield chunk;
+      continue;
+    }
+    // The catalog's records are adjacent, at [from, to).
+    if (from > 0) yield chunk.slice(0, from);
     const to = chunk.findLastIndex(isCatalogRecord) + 1;
     const files = chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []);
     yield* readVersionChunks({ directory, files }, scheduler, read);
@@ -172,7 +180,10 @@ class LiveVersions {
     return chunk;
   }
 
-  /** Returns a pack of live versions, the size of a swept version, or undefined at the end of the file. */
+  /**
+   * Returns the next pack of live versions, or undefined at the end of the file. If the next version is swept, it
+   * returns that version's size in bytes instead, because skipping it also counts as work.
+   */
   #next(countMax?: number): RecordPack | number | undefined {
     return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept, countMax);
   }
@@ -181,9 +192,7 @@ class LiveVersions {
     this.#swept.has(positionAt(this.#file.buffer.bytes, keyStart + versionHeader.modRevision));
 }
 
-/**
- * Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change.
- */
+/** Reads a revision and sub-revision as one value for a `Set`: 7 for (7, 0), which is the usual case, or '7.1'. */
 function positionAt(bytes: Buffer, offset: number): number | string {
   const revision = readUint64(bytes, offset + positionLayout.revision);
   const sub = readWord(bytes, offset + positionLayout.sub);

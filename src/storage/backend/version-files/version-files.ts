@@ -1,10 +1,12 @@
 /**
- * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it,
- * the catalog is updated in the same LevelDB batch as the rest of the backend, and files are deleted only after that
- * batch. The object must not be used after a failure. Invariants: S1 (acknowledged writes survive power loss), D3
- * (replay is idempotent).
+ * Writes and merges a backend's version files, one change at a time.
+ * - A write appends new versions to the last file, in checksummed *runs* (`runs.ts`). A version that is *swept*
+ *   (deleted by compaction) stays in its file, and is only listed in the catalog (`catalog.ts`). The others are *live*.
+ * - A merge copies the live versions of adjacent files to one new file, to reclaim the space of the swept ones.
  *
- * Version files are append-only. A merge rewrites files without their swept versions.
+ * A crash must leave all of a change or none. So data is synced before the catalog refers to it, the catalog changes in
+ * the same LevelDB batch as the rest of the backend, and files are deleted only after that batch. The object must not
+ * be used after a failure. Invariants: S1 (acknowledged writes survive power loss), D3 (replay is idempotent).
  */
 
 import { readdir } from 'node:fs/promises';
@@ -51,6 +53,7 @@ const freeBytesMin = { withoutReaders: diskReserveBytes / 8, withReaders: 2 * di
 export const mergeRetryMs = 10_000;
 /** A saturated member runs one step per event loop iteration. With small steps, the backend would fall behind. */
 const opsPerStep = 512;
+/** This many versions in a pack count as one of those operations. */
 const packedVersionsPerOp = 4;
 
 /** Callbacks to the member that uses the backend. */
@@ -109,17 +112,24 @@ export class VersionFiles {
     const changes = new Map<VersionFile, SweptList>();
     const levelOps: BackendOp[] = [];
     const pauses = new PauseCounter(opsPerStep);
+    // 1. Append the new versions to files, note the swept ones, and collect everything else for LevelDB.
     for (const op of ops.packed?.() ?? ops) {
       const isPack = op instanceof RecordPack;
-      if (!isPack && op.key[0] !== VERSION_FAMILY) levelOps.push(op);
-      else if (isPack || isPut(op)) {
-        if (this.#run.recordBytes === 0) markChanged(changes, this.#ensureFile(isPack ? firstPackKey(op) : op.key));
+      if (!isPack && op.key[0] !== VERSION_FAMILY) {
+        levelOps.push(op);
+      } else if (isPack || isPut(op)) {
+        const startsRun = this.#run.recordBytes === 0;
+        if (startsRun) markChanged(changes, this.#ensureFile(isPack ? firstPackKey(op) : op.key));
         this.#run.add(op);
         if (this.#run.isFull) await this.#endRun();
-      } else if (!this.#sweep(op, changes)) levelOps.push(op);
+      } else {
+        const wasInFile = this.#sweep(op, changes);
+        if (!wasInFile) levelOps.push(op);
+      }
       if (pauses.due(isPack ? op.count / packedVersionsPerOp : 1)) await this.#level.scheduler.pause();
     }
     await this.#endRun();
+    // 2. Update the catalog's records of the changed files.
     for (const [file, { positions }] of changes) {
       assert(file.liveBytes >= 0, 'K6: a version must be swept only once');
       if (file.liveBytes === 0) continue;
@@ -127,6 +137,7 @@ export class VersionFiles {
       levelOps.push(encodeFileRecord(file));
       if (pauses.due()) await this.#level.scheduler.pause();
     }
+    // 3. Commit, and remove the files that have no live version left.
     if (this.#appender?.file.liveBytes === 0) await this.endFile();
     const emptied = [...changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
     if (emptied.length > 0) this.#files = this.#files.filter(({ liveBytes }) => liveBytes > 0);
@@ -181,6 +192,7 @@ export class VersionFiles {
     this.#appender = undefined;
   }
 
+  /** Returns the file that takes the next run, whose first version has `key`. Starts a file if none is open. */
   #ensureFile(key: Uint8Array): VersionFile {
     const last = this.#files.at(-1);
     assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions must ascend');
@@ -217,6 +229,7 @@ export class VersionFiles {
     return space === undefined || space.freeBytes >= neededBytes;
   }
 
+  /** Appends the live versions of `group` to `to`, and checks their total size against the catalog. */
   async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {
     const run = new RunWriter();
     let liveBytes = 0;
@@ -268,12 +281,13 @@ function markChanged(changes: Map<VersionFile, SweptList>, file: VersionFile): S
   return swept;
 }
 
-/** The last file that begins at or below a version's key. */
+/** Finds the last file that begins at or below a version's key, by binary search. */
 function findFile(files: readonly VersionFile[], key: Uint8Array): VersionFile | undefined {
   let [low, high] = [0, files.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
     const { firstKey } = files[middle] as VersionFile;
+    // Compare the keys at the first byte in which they differ, or else at their last byte.
     let i = 0;
     while (i < VERSION_KEY_BYTES - 1 && firstKey[i] === key[i]) i++;
     if ((firstKey[i] as number) <= (key[i] as number)) low = middle + 1;

@@ -7,8 +7,8 @@ import { emptyBytes } from '../../../base/bytes.ts';
 import { accessTypes } from '../../../core/store/commands/auth-change.ts';
 import type { AuthRecord, AuthSettings, Permission, Role, User } from '../../../core/store/records/auth-record.ts';
 import { type BucketItem, uint64 } from './buckets.ts';
+import { encodeField, encodeMessage } from './messages.ts';
 import type { EtcdFile } from './reader.ts';
-import { encodeField, encodeMessage } from './records.ts';
 
 /** Items by bucket name, ascending by key. */
 type AuthItems = Record<'auth' | 'authRoles' | 'authUsers', BucketItem[]>;

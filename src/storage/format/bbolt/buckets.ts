@@ -17,12 +17,12 @@ import {
 } from '../../../core/store/records/records.ts';
 import type { VersionRecord } from '../../../core/store/records/version-record.ts';
 import { scalarIds } from '../../../core/store/scalars.ts';
+import { messageLength } from './messages.ts';
 import {
   encodeKeyValue,
   encodeLease,
   encodeRevisionKey,
   lockTtlItem,
-  messageLength,
   originItem,
   revisionKeyBytes,
 } from './records.ts';

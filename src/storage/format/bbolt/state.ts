@@ -1,6 +1,10 @@
 /**
- * Extracts the current state from an etcd database: the newest value of each key, the leases, and the users, or its
- * whole history. A key whose lease is missing is detached, as etcd does at its next start.
+ * Extracts the state from an etcd database: the leases, the users, and either the newest value of each key (`versions`)
+ * or all that compaction has kept (`history`). A key whose lease is missing is detached, as etcd does at its next
+ * start.
+ *
+ * The bucket `key` has one item per *change*, a put or a deletion, in the order of revision and sub-revision. An
+ * *index* here is the position of an item in that bucket.
  */
 import { leasesMax, leaseTtlSecondsMax } from '../../../base/limits.ts';
 import { type LeaseId, NO_LEASE } from '../../../core/store/commands/command.ts';
@@ -43,6 +47,7 @@ export class EtcdState {
     this.#file = file;
     this.#seed = seed;
     for (const { value } of file.items('lease')) this.#addLease(value);
+    // Find the last change of each key. Only its index is kept, and `versions` reads the item again.
     const newest = new NewestChanges(seed);
     let changes = 0;
     for (const { key, value } of file.items('key')) {
@@ -95,8 +100,8 @@ export class EtcdState {
   }
 
   /**
-   * The versions that remain when the last compaction is complete, oldest first. etcd may have removed some changes of
-   * the compacted revision, so the others are numbered again.
+   * The versions that remain when the last compaction is complete, oldest first: the value that each key had at the
+   * compacted revision, and all changes from that revision on. Throws if a later revision is missing.
    */
   *history(): Generator<KeyVersion> {
     const isKept = this.#findValuesAtCompaction();
@@ -104,9 +109,13 @@ export class EtcdState {
     for (const { index, revision, sub, isDeletion, kv } of this.#changes()) {
       if (revision < this.compactRevision && isKept[index] !== 1) continue;
       if (revision > last.revision + 1) throw new EtcdFileError(`its history lacks revision ${last.revision + 1}`);
-      if (revision >= last.revision) last = { revision, sub: revision === last.revision ? last.sub + 1 : 0 };
-      const position = { modRevision: revision, sub: revision === last.revision ? last.sub : sub };
+      // etcd may have removed some changes of the compacted revision, which leaves gaps in its sub-revisions. So from
+      // that revision on, the changes of each revision are numbered again from 0.
+      const isRenumbered = revision >= last.revision;
+      if (isRenumbered) last = { revision, sub: revision === last.revision ? last.sub + 1 : 0 };
+      const position = { modRevision: revision, sub: isRenumbered ? last.sub : sub };
       const lease = this.#isNewest[index] === 1 && !this.#leases.has(kv.lease) ? NO_LEASE : kv.lease;
+      // Version 0 marks a tombstone.
       yield createDetachedVersion({ ...kv, ...position, lease, version: isDeletion ? 0 : kv.version });
     }
     if (last.revision < this.revision) throw new EtcdFileError(`its history lacks revision ${last.revision + 1}`);

@@ -1,7 +1,14 @@
 /**
- * Writes a bbolt file sequentially, without buffering it. The meta pages at the start record the file's size, so a
- * first pass counts pages from the item lengths (`TreeSize`), and a second pass encodes them (`TreeWriter`). No page is
- * unused, which etcd's tools check.
+ * Writes a bbolt file, etcd's format for snapshots, sequentially and without buffering it:
+ *
+ *     two meta pages · freelist · the tree of each bucket · a page that lists the buckets and their roots
+ *
+ * A bucket is a B+ tree. Its *leaves* hold the items, and each *branch* holds the first key and the page number of its
+ * children. Each such node takes one page, plus *overflow* pages if its items are large. A tree is written bottom-up:
+ * all leaves, then each level of branches, and the root last.
+ *
+ * The meta pages record the file's size, so a first pass counts pages from the item lengths (`TreeSize`), and a second
+ * pass encodes them (`TreeWriter`). No page is unused, which etcd's tools check.
  */
 import { assert } from '../../../base/assert.ts';
 import {
@@ -28,8 +35,8 @@ interface PageItem {
 }
 
 /**
- * Ends a page before the item that would overfill it. All pages but the last have at least two items, using overflow
- * pages if needed.
+ * Decides where the nodes of one level end, for both passes. A node ends before the item that would overfill its page,
+ * but not before it has two items.
  */
 class PageSplitter {
   #items = 0;
@@ -53,8 +60,10 @@ class PageSplitter {
   }
 }
 
+/** The count for one level of a tree. */
 interface LevelSize {
   readonly splitter: PageSplitter;
+  /** The length of the level's very first key. */
   readonly firstKeyBytes: number;
   /** The pages used by completed nodes, and the number of those nodes. */
   pages: number;
@@ -84,9 +93,12 @@ export class TreeSize {
     this.#levels[height] ??= { splitter: new PageSplitter(), firstKeyBytes: keyBytes, pages: 0, fullNodes: 0 };
     const level = this.#levels[height];
     const { pages } = level.splitter;
-    if (!level.splitter.add(keyBytes + valueBytes)) return;
+    const startsNode = level.splitter.add(keyBytes + valueBytes);
+    if (!startsNode) return;
     level.pages += pages;
     level.fullNodes += 1;
+    // Each node needs an item in the level above. A level with one node is the root and has no such level, so the item
+    // for the first node is added only when the second node starts.
     if (level.fullNodes === 1) this.#add(height + 1, level.firstKeyBytes, 0);
     this.#add(height + 1, keyBytes, 0);
   }
@@ -143,6 +155,7 @@ export class TreeWriter {
   #nextPage: number;
   #splitter = new PageSplitter();
   #items: PageItem[] = [];
+  /** The nodes written so far on the current level, which become the items of the next. */
   #level = new TreeLevel();
 
   /** `start` is the number of the tree's first page. */
@@ -152,7 +165,7 @@ export class TreeWriter {
 
   /**
    * Adds an item, which is retained until its page is full. Returns a page if one was completed. Pass `valueBytes` if
-   * `TreeSize` counted a larger value.
+   * `TreeSize` counted a larger value, so that the nodes end where they did in the count.
    */
   add(key: Uint8Array, value: Uint8Array, valueBytes = value.length): Buffer | undefined {
     return this.#add({ key, value }, key.length + valueBytes, pageFlags.leaf);
@@ -222,6 +235,7 @@ export class FileLayout {
   }
 }
 
+/** The value in the list of buckets: the root page or, for an empty bucket, 0 and an empty leaf. */
 function bucketValue(root: number): Buffer {
   const value = Buffer.alloc(root === 0 ? bucketHeader.size + pageHeader.size : bucketHeader.size);
   value.writeBigUInt64LE(BigInt(root), bucketHeader.root);
@@ -229,7 +243,7 @@ function bucketValue(root: number): Buffer {
   return value;
 }
 
-/** Encodes a page into the zero-filled buffer `page`. */
+/** Encodes a node into the zero-filled `page`: a header, one fixed-size element per item, and then the items' bytes. */
 function encodePage(id: number, flags: number, items: readonly PageItem[], page: Buffer): Buffer {
   page.writeBigUInt64LE(BigInt(id), pageHeader.id);
   page.writeUInt16LE(flags, pageHeader.flags);

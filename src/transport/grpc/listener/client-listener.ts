@@ -46,11 +46,13 @@ export interface ListenerOptions {
   readonly onRejected?: (host: string) => void;
 }
 
+/** One accepted socket. It has a single deadline: at first for its first request, and then as its server sets it. */
 class Connection implements AcceptedConnection, BudgetedConnection {
   /** The TCP socket, or the TLS socket once the handshake has completed. */
   socket: Socket;
   /** Undefined until it has been detected. */
   protocol: Protocol | undefined;
+  /** `SendBudget` uses these two to track the connection's unsent output. */
   estimatedBytes = 0;
   bufferedBytes = (): number => 0;
   readonly uploads: UploadAccount;
@@ -196,6 +198,7 @@ export class ClientListener {
   #accept(socket: Socket): void {
     socket.on('error', () => socket.destroy());
     const host = remoteHost(socket) ?? 'unix';
+    // Near the limit, hosts that already have many connections are rejected first, so each host has an account.
     const account = this.#limit.account(host);
     if (!account.acquire()) {
       const { used, capacity } = this.#limit;
@@ -216,12 +219,17 @@ export class ClientListener {
     this.#dispatch(connection, { isSecure: false });
   }
 
-  /** Passes the socket to the server for its protocol, once that is detected. */
+  /**
+   * Detects the protocol from the first bytes, and passes the socket to its server. With TLS this runs twice: once to
+   * find the TLS handshake, and again on the decrypted bytes.
+   */
   #dispatch(connection: Connection, { isSecure }: { readonly isSecure: boolean }): void {
     const { socket } = connection;
     const { tls, servers } = this.#options;
     socket.once('end', () => {
-      // Hundreds may close at once, as when a proxy restarts, and closing one with TLS takes 0.1 ms.
+      // The client has closed its side. One that speaks HTTP/1.1 may still await a response, but any other is done.
+      // Hundreds may close at once, as when a proxy restarts, and each takes 0.1 ms with TLS, so this is background
+      // work.
       if (connection.protocol !== 'http1') void this.#options.scheduler.run('background', () => socket.end(), 'closes');
     });
     peek(socket, detectProtocol, (detected) => {
@@ -251,7 +259,7 @@ export class ClientListener {
   }
 }
 
-/** Responds with the same text as Go's HTTP server. A gRPC client could not read it. */
+/** An HTTP/1.1 client gets the same text as from Go's HTTP server. An HTTP/2 client could not read it. */
 function rejectPlaintext(socket: Socket, detected: Protocol): void {
   socket.resume();
   if (detected === 'http2') socket.destroy();

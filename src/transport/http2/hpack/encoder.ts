@@ -1,6 +1,15 @@
 /**
- * Encodes response header blocks in HPACK (RFC 7541 §6). The first response adds the common fields to the dynamic
- * table, and later ones refer to them by index. Blocks must therefore be sent in the order in which they are encoded.
+ * Encodes response header blocks in HPACK (RFC 7541 §6). A field is either a *literal* or an index into a table that
+ * both sides know: the RFC's *static table* (1 to 61), followed by the connection's *dynamic table*. A literal "with
+ * indexing" enters the dynamic table at index 62, and moves the older entries up.
+ *
+ * Only three fields are ever added, once each and in this order. A successful response then needs one byte for each:
+ *
+ *     content-type: application/grpc   62, and 64 once the other two are added by the first successful response
+ *     grpc-status: 0                   63
+ *     grpc-message: (empty)            62
+ *
+ * The client builds its table as it reads, so blocks must be sent in the order in which they are encoded.
  */
 import { FrameWriter } from '../frame-writer.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes, headerTableBytesDefault } from '../protocol.ts';
@@ -34,6 +43,7 @@ export class HpackEncoder {
   #usesDynamicTable = true;
   /** The next block must begin with a dynamic table size update. */
   #sizeUpdatePending = false;
+  /** Whether `content-type` has been added to the dynamic table, and whether the two status fields have. */
   #contentTypeIndexed = false;
   #statusIndexed = false;
 
@@ -119,7 +129,7 @@ export class HpackEncoder {
     }
     if (this.#usesDynamicTable) out.writeByte(literalWithIndexing | staticContentType);
     else {
-      // Index 31 does not fit into 4 bits.
+      // This form has 4 bits for the index. 15 means that the next byte holds the rest.
       out.writeByte(literalWithoutIndexing | 15);
       out.writeByte(staticContentType - 15);
     }
@@ -151,7 +161,7 @@ function writeLiteral(out: FrameWriter, [name, value]: ResponseField): void {
   writeString(out, value);
 }
 
-/** Writes a string without Huffman coding. */
+/** Writes a length and a string, without Huffman coding. A length from 127 on continues in 7-bit groups (§5.1). */
 function writeString(out: FrameWriter, value: string): void {
   let length = value.length;
   if (length < lengthPrefixMax) out.writeByte(length);

@@ -27,9 +27,13 @@ const releaseBytesMax = 64;
 const proofBytesMax = 64;
 
 /**
- * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe,
- * `join` a new member's request for the member list, `look` a status request, and `damage` a report of corrupt files.
- * `inquiry` comes from a newcomer with a cluster file. The names are input to `computeProof`, so they must not change.
+ * What a connection is for. The names are input to `computeProof`, so they must not change.
+ * - `messages`, `snapshot`: Raft's traffic, which flows only from dialer to acceptor.
+ * - `ask`: a boot query, which asks whether the acceptor has seen the dialer before.
+ * - `join`: a new member's request for the member list.
+ * - `inquiry`: a question from a newcomer with a cluster file.
+ * - `look`: a request for the acceptor's status.
+ * - `damage`: a report that the dialer has corrupt files.
  */
 const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage', 'inquiry'] as const;
 export type Purpose = (typeof purposes)[number];
@@ -60,11 +64,11 @@ export interface Hello extends PeerInfo {
   /** Recent boot tokens, newest first. They reveal a copied data directory with more starts than the original. */
   readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
-  /** The dialer's random value, with which the acceptor proves its secret (`secrets.ts`). Probes have none. */
+  /** The dialer's random value, with which the acceptor proves its secret (`secrets.ts`). Boot queries have none. */
   readonly challenge?: bigint | undefined;
   /** The acceptor's response to the challenge. */
   readonly proof?: string | undefined;
-  /** The acceptor's `steadyClockMs`, by which it dates auth tokens. */
+  /** The time on the clock by which the acceptor dates its auth tokens (`steadyClockMs`). */
   readonly clockMs?: number | undefined;
 }
 

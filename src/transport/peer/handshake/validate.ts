@@ -3,7 +3,9 @@
  * data directories that are stale, emptied or from another cluster.
  * Invariants: S6 (wrong data directories are rejected).
  *
- * The boot counter is stored in the data directory, so an old copy repeats a number that peers have already seen.
+ * A member that runs on an old copy of its directory, or an empty one, has forgotten votes and acknowledgements. To
+ * detect that, each start (*boot*) increments a counter in the directory and draws a random *token*. The hello has
+ * both, and the tokens of recent boots. Peers record the highest boot of each member with its token; see `checkBoot`.
  */
 import { releaseOfDataFormat } from '../../../base/data-format.ts';
 import type { MemberId } from '../../../core/raft/entry.ts';
@@ -25,7 +27,7 @@ export interface HandshakeContext {
   /** With a cluster file, every process that completes the TLS handshake belongs to this cluster. */
   readonly hasClusterFile?: boolean;
   readonly self: MemberId;
-  /** How often this member has started. It is 0 while it has no data and only exchanges bootstrap probes (`ask`). */
+  /** How often this member has started. It is 0 while it has no data and only exchanges boot queries (`ask`). */
   readonly boot: number;
   /** The random token of this boot. */
   readonly token: bigint;
@@ -36,7 +38,7 @@ export interface HandshakeContext {
   /** The values to send in a hello. */
   readonly info: PeerInfo;
   isMember(member: MemberId): boolean;
-  /** See `LatestChange.formerClusters`. */
+  /** The IDs of the clusters that this one has replaced by `--force-new-cluster`. */
   readonly formerClusters?: (() => readonly bigint[]) | undefined;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
@@ -70,6 +72,7 @@ export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | 
   }
   const mismatch = checkIdentity(hello, local);
   if (mismatch !== undefined) return mismatch;
+  // A member without data asks whether we have seen it before. It has no boot to check.
   if (hello.purpose === 'ask' && hello.boot === 0) return undefined;
   if (local.boot === 0) return newRejection('notReady', `member ${hex(local.self)} has not started yet`);
   return checkBoot(hello, local);
@@ -98,7 +101,8 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {
-    // Every member that a removed one knew may have been replaced since.
+    // The dialer expected another member here. If it was removed long ago, all members that it knows may have been
+    // replaced, and it would never learn of its removal. So it is told that instead.
     const unlisted = local.hasClusterFile === true ? checkMember(hello, local) : undefined;
     if (unlisted?.reason === 'removed') return unlisted;
     const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
@@ -107,7 +111,10 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   return checkMember(hello, local) ?? checkFormat(hello, local);
 }
 
-/** The higher `membershipVersion` decides, because the local list may lag behind the addition of a member. */
+/**
+ * Checks that the other side is a member. If our list lacks it, the lists' versions tell why: with a newer list, it was
+ * added and we are behind. With an older one, it was removed.
+ */
 function checkMember({ member, membershipVersion }: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.isMember(member) || membershipVersion > local.info.membershipVersion) return undefined;
   if (membershipVersion === local.info.membershipVersion) {
@@ -128,9 +135,12 @@ export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: Hand
 export const replaceMemberAdvice = 'or remove this member and add a new one (docs/OPERATING.md#changing-members)';
 
 /**
- * Rejects a boot below the highest seen, the same boot with another token, and a higher boot whose `earlierTokens`
- * contradict the token recorded for the highest seen. In each case the member last ran from a different data directory
- * (S6). That may have been a clone's, which lacks acknowledged writes, so the text does not recommend it.
+ * Rejects a member whose directory is not the one from which it last ran (S6). If we have recorded boot 5 with token A:
+ * - Boot 4 is an older copy, and so is boot 5 with token B.
+ * - Boot 7 is accepted, unless its `earlierTokens` show that its boot 5 had token B. It has then *forked*: it is an
+ *   older copy that has been started several times.
+ *
+ * The recorded boot may itself have been a clone, which lacks acknowledged writes, so the text recommends neither one.
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;

@@ -4,7 +4,9 @@
  * socket and log.
  * Invariants: D6 (diverged members stop serving).
  *
- * The message types document their fields; start at `core/node/peer-message.ts`.
+ * A message is `tag u8 · from u64 · to u64 · term varint`, and then the fields of its type, which each `write` function
+ * and its `read` counterpart list in the same order. After malformed input, a `ByteReader` returns dummy values, so it
+ * is checked only once, at the end. The types document their fields; start at `core/node/peer-message.ts`.
  */
 import { asBuffer, longLivedCopy } from '../../../base/bytes.ts';
 import type {
@@ -266,13 +268,14 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.varint(report.linkMs);
   writer.bool(report.isCoolingDown);
   writer.bool(report.wantsResponse);
+  // The remaining fields are optional, and are found by position. So the first one that is missing ends the message.
   if (report.appliedTerm === undefined) return;
   writer.varint(report.appliedTerm);
   if (report.space === undefined) return;
   writeSpace(writer, report.space);
   if (report.wallMs === undefined) return;
   writer.varint(report.wallMs);
-  // `oldestPeerRelease` requires a flag here, which is no longer used.
+  // An unused flag, which the previous release still expects.
   writer.bool(false);
 }
 
