@@ -1,16 +1,10 @@
 /** `npm run bench -- operations`: the duration of each feature for one caller, on leasehold and on etcd. */
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
-import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { isReady, type MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { median } from '../../src/base/quantile.ts';
 import { Client } from '../../src/client/client.ts';
-import { builtEtcdPath, cacheDir } from '../etcd/program.ts';
 import { type Cluster, findLeader, withFreshClusters } from './clusters.ts';
 import { prepareTargets } from './etcd-program.ts';
 import { type Benchmark, type Options, select } from './options.ts';
@@ -23,8 +17,6 @@ interface Subject {
 }
 
 const largeValue = new Uint8Array(64 * 1024).fill(1);
-const leasectl = fileURLToPath(new URL('../../dist/bin/leasectl.js', import.meta.url));
-const etcdctl = join(dirname(builtEtcdPath(cacheDir)), 'etcdctl');
 
 /** Each call gets a new name. */
 const workloads: Readonly<Record<string, (subject: Subject, name: string) => Promise<unknown>>> = {
@@ -44,8 +36,6 @@ const workloads: Readonly<Record<string, (subject: Subject, name: string) => Pro
     for await (const _event of client.watch(name, { from: revision })) break;
   },
   'A put in JSON': putJson,
-  '`leasectl put`, `etcdctl put`': putFromShell,
-  'Restart of a follower, until it is ready': restartFollower,
 };
 
 export const operations: Benchmark = {
@@ -104,21 +94,4 @@ async function putJson({ cluster: { certificate }, leader }: Subject, name: stri
   const [response] = (await once(call, 'response')) as [http.IncomingMessage];
   const body = await text(response);
   if (response.statusCode !== 200) throw new Error(`the put failed: ${body}`);
-}
-
-async function putFromShell({ cluster, leader }: Subject, name: string): Promise<void> {
-  const { target, certificate, clusterFile } = cluster;
-  const paths = certificate?.paths;
-  const tlsFlags = paths === undefined ? [] : [`--cacert=${paths.ca}`, `--cert=${paths.cert}`, `--key=${paths.key}`];
-  const access = clusterFile === undefined ? tlsFlags : [`--cluster-file=${clusterFile}`];
-  const args = [`--endpoints=${paths === undefined ? 'http' : 'https'}://${leader}`, ...access, 'put', name, 'value'];
-  const run = promisify(execFile);
-  await (target === 'etcd' ? run(etcdctl, args) : run(process.execPath, [leasectl, ...args]));
-}
-
-async function restartFollower({ cluster, leader }: Subject): Promise<void> {
-  const follower = cluster.processes.members.find(({ endpoint }) => endpoint !== leader) as MemberProcess;
-  await follower.stop('SIGKILL');
-  follower.start();
-  await follower.until(() => isReady(follower), 'readiness', 30_000, 10);
 }
