@@ -3,6 +3,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const hub = 'src/core/state/watch/hub.ts';
 const stream = 'src/server/api/watch/stream.ts';
+const progress = 'src/server/api/watch/progress.ts';
 const next = 'const next = start === 0 ? this.#history.revision + 1 : start;';
 
 export const watchMutants: readonly Mutant[] = [
@@ -50,7 +51,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'M33e',
     what: 'requested progress is lower than the revision of an earlier created response',
-    edits: [edit(stream, 'if (hub.revision < this.#progressRevisionMin) {', 'if (hub.revision < 0) {')],
+    edits: [edit(progress, 'if (hub.revision < this.#revisionMin) {', 'if (hub.revision < 0) {')],
     caughtBy: ['W10'],
     searches: ['api'],
   },

@@ -1,16 +1,17 @@
 /**
- * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events
- * are read ("pulled") from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per
- * watcher and one bounded buffer (W12).
- * Invariants: A1 (roles limit access), W2, W3, W4, W6, W9 (compaction is reported), W12.
+ * Serves one watch stream, on which a client creates and cancels watchers (etcd: v3rpc/watch.go). A watcher is a cursor
+ * into the store's history, kept by the member's `WatchHub`. Events reach the client in three steps:
  *
- * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). A watcher
- * without a start revision gets every change after the revision of that response (W3). No revision at which a client
- * may resume is ahead of an undelivered event (W6), so for a watcher that starts in the past, the `created` response
- * carries the revision before its start.
+ * 1. When an entry changes a watched key, the hub wakes the watcher, which then *lags*.
+ * 2. The stream *pulls* the next events of each lagging watcher from the hub, in a task of the scheduler.
+ * 3. It sends them. If the client reads too slowly, the stream is *blocked*: it pulls no events and reads no requests
+ *    until the client has caught up. A stalled client thus costs one cursor per watcher and one bounded buffer (W12).
+ *
+ * A watcher's `created` response precedes its events, and the events of one revision are sent together (W4).
+ * `StreamProgress` sends the responses that only report a revision.
+ * Invariants: A1 (roles limit access), W3 (no event is skipped), W4, W6, W9 (compaction is reported), W12.
  */
 
-import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../../core/state/watch/watcher.ts';
@@ -19,56 +20,24 @@ import type { Client } from '../admission/client.ts';
 import { requestCostUs, watcherWeight } from '../admission/costs.ts';
 import type { CallContext } from '../call-context.ts';
 import { ResponseHeaders } from '../header.ts';
-import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
-import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
-import { errorText, goErrorText, rpcError, toRpcError } from '../wire/errors.ts';
+import { type EventCache, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
+import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
-import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
+import { StreamProgress } from './progress.ts';
+import { noWatchId, type StreamWatcher, StreamWatchers } from './watchers.ts';
 
 /** Shared by all watch streams of a member. */
 export interface SharedWatchState extends Api {
   readonly events: EventCache;
+  /** The number of consecutive requests that were handled although the scheduler's budget was spent. */
   requestsOverBudget: number;
-}
-
-interface StreamWatcher extends Linked<StreamWatcher> {
-  readonly id: bigint;
-  /** `id`, encoded. */
-  readonly idField: FieldBytes;
-  readonly watcher: Watcher;
-  readonly progressNotify: boolean;
-  readonly fragment: boolean;
-  /** No event was sent since the last progress response. */
-  quiet: boolean;
-}
-
-/** The watchers of one stream, by id. */
-class StreamWatchers {
-  readonly live = new Map<bigint, StreamWatcher>();
-  /** Ids of watchers ended by compaction. They stay taken until the client cancels them too, as in etcd. */
-  readonly compacted = new Set<bigint>();
-  #nextId = 0n;
-
-  get count(): number {
-    return this.live.size + this.compacted.size;
-  }
-
-  isTaken(id: bigint): boolean {
-    return this.live.has(id) || this.compacted.has(id);
-  }
-
-  /** Generated ids count up and are not used twice. */
-  allocateId(): bigint {
-    while (this.isTaken(this.#nextId)) this.#nextId++;
-    return this.#nextId++;
-  }
 }
 
 /** etcd's texts for `cancel_reason`. */
@@ -79,24 +48,23 @@ const cancelReasons = {
   tooMany: errorText('tooManyWatchers'),
 };
 
-/** The watch id of a rejected creation, or of a progress response for all watchers. */
-const noWatchId = -1;
-
 /** Responses are flushed at this size, to detect backpressure before more is pulled. */
 const flushBytesMin = 16 * 1024;
 /** Once the scheduler's budget is spent, streams stop reading after this many requests in total. */
 export const requestsOverBudgetMax = 32;
-/** How often a progress request is checked while it waits for the end of a partly applied entry. */
-const progressRetryMs = 10;
-
 /** Most streams have fewer watchers, and are freed as they close. */
 const removalsPerStep = 16;
 
+/** How much a watcher counts against the limit on all clients' watchers. */
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
 }
 
 export class WatchStream {
+  readonly watchers = new StreamWatchers();
+  /** The send buffer is full, or a large response is being sent. */
+  isBlocked = false;
+  isClosed = false;
   readonly #member: Member;
   /** Whether this is a `leasehold.v1.Watch` stream, which reports the causes of deletions. */
   readonly #withCauses: boolean;
@@ -106,32 +74,16 @@ export class WatchStream {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   readonly #client: Client;
-  readonly #watchers = new StreamWatchers();
-  /** Watchers with events to pull, in round-robin order. While there are any, this stream is blocked or scheduled. */
-  readonly #lagging = new LinkedQueue<StreamWatcher>();
+  readonly #progress: StreamProgress;
   /** Responses with events that have been pulled but not yet sent. */
   readonly #responses = new WatchResponses();
-  readonly #progressTimer: HostTimer;
-  /** The watchers for which `isLockWait` holds, each with the last revision that it was told. Created on demand. */
-  #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
+  /** Responses queued behind a large response; undefined unless one is being sent. */
+  #deferred: Uint8Array[] | undefined;
   /** No requests are read until the scheduler has time. */
   #isThrottled = false;
   #isScheduled = false;
   /** Emptied at the close, so that a task that waits in the scheduler does not keep the stream in memory. */
   readonly #open: { stream: WatchStream | undefined } = { stream: this };
-  #progressRequested = false;
-  /** The store's revision at the last create or progress request. Requested progress is never lower. */
-  #progressRevisionMin = 0;
-  #progressRetry: HostTimer | undefined;
-  /** The highest `startsAfter` of any watcher so far. */
-  #startsAfterMax = 0;
-  #awaitsBarrier = false;
-  #isNotifyingProgress = false;
-  /** The send buffer is full, or a large response is being sent. */
-  #blocked = false;
-  /** Responses queued behind a large response; undefined unless one is being sent. */
-  #deferred: Uint8Array[] | undefined;
-  #closed = false;
 
   constructor(
     shared: SharedWatchState,
@@ -151,13 +103,19 @@ export class WatchStream {
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#client = shared.admission.getClient(ctx);
-    this.#progressTimer = member.clock.every(progressIntervalMs, () => this.#runSteps(this.#notifyProgress()));
+    this.#progress = new StreamProgress(shared, this, outgoing, ctx, progressIntervalMs);
     onCallEnd(ctx, () => this.#close());
     // As in etcd, a half-close is ignored: events continue until the client cancels.
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
   }
 
-  /** A request is handled at once, so that a write that follows it on the connection does not overtake it. */
+  // ── requests ──
+
+  /**
+   * A client may create a watcher and then write a key on the same connection. The write must not overtake the watcher,
+   * so a request is handled at once, and never waits for the scheduler. A burst of requests is slowed down afterwards,
+   * by reading no further ones until the scheduler has time.
+   */
   #receive(bytes: Uint8Array): void {
     this.#handle(bytes);
     const { scheduler } = this.#member;
@@ -174,47 +132,22 @@ export class WatchStream {
   }
 
   #resumeRequests(): void {
-    if (!this.#isThrottled && !this.#blocked && !this.#closed) this.#incoming.resume();
+    if (!this.#isThrottled && !this.isBlocked && !this.isClosed) this.#incoming.resume();
   }
 
   #handle(bytes: Uint8Array): void {
-    if (this.#closed || this.#endIfCredentialsAreStale()) return;
+    if (this.isClosed || this.#endIfCredentialsAreStale()) return;
     this.#client.recordRequest(bytes.length, requestCostUs(bytes.length));
     const message = wire.WatchRequest.decode(bytes);
-    if (message.requestUnion === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
-    else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
-      this.#cancel(message.cancelRequest.watchId);
-    } else if (message.requestUnion === 'progressRequest') {
-      if (this.#startsAfterMax > this.#member.state.revision) void this.#requestProgressAfterBarrier();
-      else this.#requestProgress();
-    }
-  }
-
-  #requestProgress(): void {
-    this.#progressRequested = true;
-    this.#progressRevisionMin = this.#member.state.revision;
-    if (this.#lagging.isEmpty && !this.#blocked) this.#sendRequestedProgress();
+    const kind = message.requestUnion;
+    if (kind === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
+    else if (kind === 'cancelRequest' && message.cancelRequest !== null) this.#cancel(message.cancelRequest.watchId);
+    else if (kind === 'progressRequest') this.#progress.onProgressRequest();
   }
 
   /**
-   * A watcher may have resumed from a member that is ahead of this one. Go's client would resume again after the lower
-   * revision of this one, and get events twice (W2). A request gets its response even if the barrier fails.
-   */
-  async #requestProgressAfterBarrier(): Promise<void> {
-    if (this.#awaitsBarrier) return;
-    this.#awaitsBarrier = true;
-    try {
-      await this.#member.barrier(this.#ctx);
-    } catch (error) {
-      toRpcError(error, this.#shared.onBug);
-    }
-    this.#awaitsBarrier = false;
-    if (!this.#closed) this.#requestProgress();
-  }
-
-  /**
-   * Ends the whole stream with Unavailable, after which clients resume their watchers with a new auth token. They would
-   * never resume a canceled watcher.
+   * The stream's user may have been deleted or given a new password. Clients never resume a canceled watcher, so this
+   * ends the whole stream with Unavailable instead, after which they resume their watchers with a new auth token.
    */
   #endIfCredentialsAreStale(): boolean {
     const { authorizer } = this.#member.state;
@@ -223,6 +156,8 @@ export class WatchStream {
     return true;
   }
 
+  // ── creating and canceling watchers ──
+
   #create(message: WatchCreateRequest): void {
     const { hub } = this.#member;
     const requestedId = toBigInt(message.watchId);
@@ -230,29 +165,31 @@ export class WatchStream {
     let entry: StreamWatcher | undefined;
     const result = this.#checkCreate(spec, requestedId) ?? this.#watch(spec, () => this.#wake(entry));
     if (typeof result === 'string') {
-      this.#send({ watchId: noWatchId, created: true, canceled: true, cancelReason: result });
+      this.send({ watchId: noWatchId, created: true, canceled: true, cancelReason: result });
       return;
     }
-    const id = requestedId === 0n ? this.#watchers.allocateId() : requestedId;
-    this.#progressRevisionMin = this.#member.state.revision;
-    this.#send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
+    const id = requestedId === 0n ? this.watchers.allocateId() : requestedId;
+    this.#progress.onCreateRequest();
+    // A client that reconnects now resumes after the revision of this response. For a watcher that starts in the past,
+    // that is therefore the revision before its start, or the client would skip events (W6).
+    this.send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
     if ('compacted' in result) {
       this.#cancelCompacted(id, result.compacted);
       return;
     }
     // Sending that response may have closed the stream of a client that does not read.
-    if (this.#closed) {
+    if (this.isClosed) {
       this.#unwatch(result);
       return;
     }
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
-    this.#watchers.live.set(id, entry);
-    this.#startsAfterMax = Math.max(this.#startsAfterMax, result.startsAfter);
-    if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, spec.startRevision);
+    this.watchers.live.set(id, entry);
+    this.#progress.onWatcherAdded(entry);
+    // The hub wakes a watcher only for new events. One that starts in the past lags from the beginning.
     if (hub.isSynced(result)) return;
-    this.#lagging.add(entry);
-    this.#scheduleSend();
+    this.watchers.lagging.add(entry);
+    this.scheduleSend();
   }
 
   /** Returns the new watcher, the compacted revision if it would start before that, or a cancel reason. */
@@ -272,9 +209,9 @@ export class WatchStream {
   /** Validates a create request in etcd's order, before the hub's own checks. Returns a cancel reason if invalid. */
   #checkCreate(spec: WatchSpec, requestedId: bigint): string | undefined {
     if (toKeyRange(spec) === undefined) return cancelReasons.emptyRange;
-    if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return cancelReasons.duplicateId;
+    if (requestedId !== 0n && this.watchers.isTaken(requestedId)) return cancelReasons.duplicateId;
     if (spec.startRevision < 0) return cancelReasons.negativeStart;
-    const isFull = this.#watchers.count >= watchersPerStreamMax;
+    const isFull = this.watchers.count >= watchersPerStreamMax;
     return this.#checkPermission(spec) ?? (isFull ? cancelReasons.tooMany : undefined);
   }
 
@@ -290,35 +227,37 @@ export class WatchStream {
   /** Ignores an unknown id, as etcd does. */
   #cancel(watchId: Int): void {
     const id = toBigInt(watchId);
-    const entry = this.#watchers.live.get(id);
+    const entry = this.watchers.live.get(id);
     if (entry !== undefined) this.#remove(entry);
-    else if (!this.#watchers.compacted.delete(id)) return;
-    this.#send({ watchId, canceled: true });
+    else if (!this.watchers.compacted.delete(id)) return;
+    this.send({ watchId, canceled: true });
     // A progress response may have waited only for this watcher.
-    this.#scheduleSend();
+    this.scheduleSend();
   }
 
   #remove(entry: StreamWatcher): void {
     this.#unwatch(entry.watcher);
-    this.#watchers.live.delete(entry.id);
-    this.#lockWaits?.revisions.delete(entry);
-    this.#lagging.remove(entry);
+    this.watchers.live.delete(entry.id);
+    this.#progress.onWatcherRemoved(entry);
+    this.watchers.lagging.remove(entry);
   }
 
   /** Cancels a watcher whose next revision was compacted, and notifies the client (W9). */
   #cancelCompacted(id: bigint, compactRevision: number): void {
-    this.#watchers.compacted.add(id);
-    this.#send({ watchId: toInt64(id), canceled: true, compactRevision }, /* headerRevision */ 0);
+    this.watchers.compacted.add(id);
+    this.send({ watchId: toInt64(id), canceled: true, compactRevision }, /* headerRevision */ 0);
   }
 
-  /** Called while the node applies entries, so it only queues the watcher for sending. */
+  // ── pulling events ──
+
+  /** The hub calls this while the node applies entries, so it only queues the watcher for sending. */
   #wake(entry: StreamWatcher | undefined): void {
-    if (entry === undefined || this.#closed) return;
-    if (this.#lagging.isEmpty && !this.#blocked) this.#scheduleSend();
-    this.#lagging.add(entry);
+    if (entry === undefined || this.isClosed) return;
+    if (this.watchers.lagging.isEmpty && !this.isBlocked) this.scheduleSend();
+    this.watchers.lagging.add(entry);
   }
 
-  #scheduleSend(): void {
+  scheduleSend(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     const open = this.#open;
@@ -331,22 +270,23 @@ export class WatchStream {
     this.#isScheduled = false;
     if (this.#endIfCredentialsAreStale()) return;
     // A watcher that still lags after its pull is added again, and so comes last in this loop.
-    while (!this.#lagging.isEmpty && !this.#blocked && !this.#closed) {
-      this.#pull(this.#lagging.take() as StreamWatcher);
+    while (!this.watchers.lagging.isEmpty && !this.isBlocked && !this.isClosed) {
+      this.#pull(this.watchers.lagging.take() as StreamWatcher);
       if (this.#responses.bytes >= flushBytesMin) this.#flush();
-      if (!this.#lagging.isEmpty && this.#member.scheduler.isSpent()) break;
+      if (!this.watchers.lagging.isEmpty && this.#member.scheduler.isSpent()) break;
     }
     this.#flush();
-    if (this.#blocked || this.#closed) return;
-    if (!this.#lagging.isEmpty) this.#scheduleSend();
-    else this.#sendRequestedProgress();
+    if (this.isBlocked || this.isClosed) return;
+    if (!this.watchers.lagging.isEmpty) this.scheduleSend();
+    else this.#progress.sendIfRequested();
   }
 
+  /** Turns the next events of one watcher into a response, or cancels the watcher if it cannot continue. */
   #pull(entry: StreamWatcher): void {
     const cancelReason = this.#checkPermission(entry.watcher.spec);
     if (cancelReason !== undefined) {
       this.#remove(entry);
-      this.#send({ watchId: toInt64(entry.id), canceled: true, cancelReason });
+      this.send({ watchId: toInt64(entry.id), canceled: true, cancelReason });
       return;
     }
     const { hub } = this.#member;
@@ -356,7 +296,7 @@ export class WatchStream {
       this.#cancelCompacted(entry.id, pulled.compacted);
       return;
     }
-    if (!hub.isSynced(entry.watcher)) this.#lagging.add(entry);
+    if (!hub.isSynced(entry.watcher)) this.watchers.lagging.add(entry);
     if (pulled.type === 'events' && pulled.events.length === 0) return;
     const header = this.#headers.field(pulled.revision).bytes;
     const frame = { header, watchId: entry.idField, withCauses: this.#withCauses };
@@ -371,14 +311,16 @@ export class WatchStream {
     else this.#responses.addFragmented(frame, encoded, bytesMax);
   }
 
-  /** Sends a large revision in steps, interleaved with other requests. This stream is blocked meanwhile. */
+  // ── sending ──
+
+  /** Sends a revision with very many changes in steps, so that other work runs. The stream is blocked meanwhile. */
   #sendLarge(entry: StreamWatcher, responses: Steps<readonly LargeResponse[]>): void {
     this.#flush();
     const deferred: Uint8Array[] = [];
     this.#deferred = deferred;
-    this.#blocked = true;
+    this.isBlocked = true;
     this.#incoming.pause();
-    sendLargeResponses(responses, this.#outgoing, this.#member.scheduler, this.#ctx.peer, () => this.#closed).then(
+    sendLargeResponses(responses, this.#outgoing, this.#member.scheduler, this.#ctx.peer, () => this.isClosed).then(
       (sent) => {
         if (sent > 0) entry.quiet = false;
         this.#deferred = undefined;
@@ -389,7 +331,7 @@ export class WatchStream {
   }
 
   /** Sends pulled events first, then this response. */
-  #send(response: Sparse<WatchResponse>, headerRevision = this.#member.hub.revision): void {
+  send(response: Sparse<WatchResponse>, headerRevision = this.#member.hub.revision): void {
     const bytes = wire.WatchResponse.encode({ header: this.#headers.at(headerRevision), ...response });
     if (this.#deferred !== undefined) this.#deferred.push(bytes);
     else {
@@ -404,9 +346,9 @@ export class WatchStream {
   }
 
   #applyBackpressure(isWritable: boolean): void {
-    if (isWritable || this.#blocked) return;
+    if (isWritable || this.isBlocked) return;
     // The client is slow. Until it has caught up, no events are pulled and no requests are read.
-    this.#blocked = true;
+    this.isBlocked = true;
     this.#incoming.pause();
     this.#outgoing.whenWritable().then(() => {
       if (this.#deferred === undefined) this.#unblock();
@@ -414,80 +356,23 @@ export class WatchStream {
   }
 
   #unblock(): void {
-    this.#blocked = false;
+    this.isBlocked = false;
     this.#resumeRequests();
-    this.#scheduleSend();
+    this.scheduleSend();
   }
 
-  /** Responds to a pending progress request. Call it only when no watcher lags. */
-  #sendRequestedProgress(): void {
-    if (!this.#progressRequested) return;
-    const { hub, clock } = this.#member;
-    if (hub.revision < this.#progressRevisionMin) {
-      // The end of the entry wakes this stream only if it has events for it.
-      this.#progressRetry ??= clock.after(progressRetryMs, () => {
-        this.#progressRetry = undefined;
-        this.#scheduleSend();
-      });
-      return;
-    }
-    // While the hub is still notifying watchers of new events, some may lag without being queued yet.
-    this.#progressRequested = hub.waking;
-    if (this.#progressRequested) this.#scheduleSend();
-    else this.#send({ watchId: noWatchId });
-  }
-
-  /** Sends periodic progress to watchers that requested it, are synced, and received no event since the last one. */
-  *#notifyProgress(): Generator<void> {
-    if (this.#isNotifyingProgress || this.#blocked) return;
-    this.#isNotifyingProgress = true;
-    const { hub } = this.#member;
-    for (const entry of this.#watchers.live.values()) {
-      if (this.#closed) break;
-      if (!entry.progressNotify || !hub.canReportProgress(entry.watcher)) continue;
-      if (entry.quiet) this.#send({ watchId: toInt64(entry.id) });
-      entry.quiet = true;
-      yield;
-    }
-    this.#isNotifyingProgress = false;
-  }
-
-  #addLockWait(entry: StreamWatcher, revision: number): void {
-    // A member that is cut off would never report that the waiter owns the lock. Go resumes the watch elsewhere.
-    const check = (): void => {
-      if (this.#member.isCutOff && this.#lockWaits?.revisions.size !== 0) this.#outgoing.fail(rpcError('memberLags'));
-      else this.#runSteps(this.#notifyLockWaits());
-    };
-    this.#lockWaits ??= { revisions: new Map(), timer: this.#member.clock.every(lockWaitCheckMs, check) };
-    this.#lockWaits.revisions.set(entry, revision);
-  }
-
-  *#notifyLockWaits(): Generator<void> {
-    const { hub } = this.#member;
-    for (const [entry, revision] of this.#lockWaits?.revisions ?? []) {
-      if (this.#closed || this.#blocked) return;
-      if (!isNearCompaction(revision, this.#member) || hub.waking || !hub.canReportProgress(entry.watcher)) continue;
-      this.#lockWaits?.revisions.set(entry, hub.revision);
-      yield this.#send({ watchId: toInt64(entry.id) });
-    }
-  }
-
-  #runSteps(steps: Generator<void>): void {
-    void this.#member.scheduler.runSteps('bulk', steps, this.#ctx.peer);
-  }
+  // ── closing ──
 
   #close(): void {
-    this.#closed = true;
+    this.isClosed = true;
     this.#open.stream = undefined;
-    this.#lockWaits?.timer.cancel();
-    this.#progressTimer.cancel();
-    this.#progressRetry?.cancel();
-    this.#runSteps(this.#removeAll());
+    this.#progress.close();
+    void this.#member.scheduler.runSteps('bulk', this.#removeAll(), this.#ctx.peer);
   }
 
   *#removeAll(): Generator<void> {
     const pauses = new PauseCounter(removalsPerStep);
-    for (const entry of this.#watchers.live.values()) {
+    for (const entry of this.watchers.live.values()) {
       this.#remove(entry);
       if (pauses.due()) yield;
     }
