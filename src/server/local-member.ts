@@ -1,4 +1,11 @@
-/** Implements `Member`: turns the API services' requests into node input and delivers the results. */
+/**
+ * Implements `Member`, the interface through which the API services reach the `Node`. api/member.ts documents each
+ * method. There are two kinds:
+ *
+ * - A request is queued as an input of the node, with a `reply` callback that the node calls in a later turn. This
+ *   class turns that callback into a promise, and a missing result into an `UnavailableError`.
+ * - A getter reads the node's current state at once. That state may be behind the leader's.
+ */
 
 import { randomBytes } from 'node:crypto';
 import type { Steps } from '../base/steps.ts';
@@ -44,12 +51,13 @@ import type {
 import { UnavailableError } from './api/wire/errors.ts';
 import { LargeWriteThrottle } from './large-write-throttle.ts';
 import type { BackendMaintenance } from './maintenance/backend.ts';
-import { TcpAckProbe } from './process/tcp-ack-probe.ts';
+import { TcpAcks } from './process/tcp-acks.ts';
 
 export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
   readonly clusterId: bigint;
   /** Timeout of a request without a deadline (etcd: 5 s + 2 election timeouts). */
   readonly requestTimeoutMs: number;
+  /** Describes damage in the data directory that is not repaired yet. */
   readonly diskDamage?: () => string | undefined;
   readonly maintenance: Pick<BackendMaintenance, 'defragment' | 'snapshot'>;
   /** Fetches a peer's encoded status report. The default resolves with undefined. */
@@ -80,12 +88,13 @@ export class LocalMember implements Member {
   readonly lostLeases: LostLeases;
   readonly catchUp: CatchUp = new CatchUp(this);
   readonly holdTimer: HoldTimer = new HoldTimer(this, async (id) => (await fetchPeerReport(this, id))?.revisionAges);
+  // The server sets these three as the member starts and stops.
   isPublished = false;
   isRemoved = false;
+  isStopping = false;
   readonly #node: Node;
   readonly #config: LocalMemberOptions;
   readonly #largeWrites: LargeWriteThrottle;
-  isStopping = false;
   readonly #suspendListeners: (() => void)[] = [];
 
   constructor(node: Node, options: LocalMemberOptions) {
@@ -101,13 +110,15 @@ export class LocalMember implements Member {
     this.scheduler = options.scheduler;
     this.#largeWrites = new LargeWriteThrottle(node, this.clock);
     this.leaseHistory = node.leaseHistory;
-    const ackProbe = new TcpAckProbe();
+    const tcpAcks = new TcpAcks();
+    const isRemovedUser = (user: string): boolean =>
+      user !== '' && this.state.users.enabled && this.state.users.user(user) === undefined;
     this.lostLeases = new LostLeases(
       node.leaseHistory,
       this.leaseCallers,
       this.clock,
-      (ports) => ackProbe.isAcknowledged(ports),
-      (user) => user !== '' && this.state.users.enabled && this.state.users.user(user) === undefined,
+      (ports) => tcpAcks.isAcknowledged(ports),
+      isRemovedUser,
     );
     const firstNumber = options.firstLeaseNumber ?? BigInt(`0x${randomBytes(6).toString('hex')}`);
     this.options = {
@@ -122,71 +133,10 @@ export class LocalMember implements Member {
     };
   }
 
-  /** A new member that is waiting for its automatic promotion is not reported as a learner. */
-  get isLearner(): boolean {
-    const { raft, machine } = this.#node;
-    const { learners } = raft.configuration;
-    if (learners.length === 0 || !learners.includes(raft.id)) return false;
-    const membership = raft.status().membership ?? decodeMembership(machine.configuration);
-    return membership?.change?.autoPromote.includes(raft.id) !== true;
-  }
-
-  get leader(): MemberId {
-    return this.#node.raft.leader;
-  }
-
-  get leadingTerm(): number | undefined {
-    const { role, term } = this.#node.raft;
-    return role === 'leader' ? term : undefined;
-  }
-
-  get suspendReason(): Member['suspendReason'] {
-    return this.#node.corruptionChecker.suspendReason;
-  }
-
-  get isCutOff(): boolean {
-    return this.#node.health.isCutOff;
-  }
-
-  get lacksSpace(): boolean {
-    return this.#node.space.redirectsClients;
-  }
-
-  problems(): readonly Problem[] {
-    return this.#node.health.problems();
-  }
-
-  clocksMs(): readonly number[] {
-    return [...this.#node.health.clocksMs().values()];
-  }
-
-  onSuspended(listener: () => void): void {
-    this.#suspendListeners.push(listener);
-  }
-
-  get state(): MemberState {
-    return this.#node.machine;
-  }
-
-  async whenFullyApplied(): Promise<void> {
-    while (!this.#node.machine.isBetweenEntries) await new Promise<void>((resolve) => this.clock.after(1, resolve));
-  }
-
-  /** The Raft configuration lists the members; their `publish` commands add names and client URLs. */
-  members(): readonly MemberEntry[] {
-    const { machine } = this.#node;
-    const published = new Map(machine.memberAttributes.list().map((record) => [record.id, record]));
-    const membership = decodeMembership(machine.configuration);
-    return (membership?.members ?? []).map(({ id, peerUrls }) => ({
-      id,
-      name: published.get(id)?.name ?? '',
-      peerUrls,
-      clientUrls: published.get(id)?.clientUrls ?? [],
-      isLearner: membership?.configuration.learners.includes(id) ?? false,
-    }));
-  }
+  // ── requests to the node ──
 
   async propose(command: Command, context: RequestContext): Promise<Outcome> {
+    // A large write first waits while the disk is far behind. Any other write is queued synchronously.
     const waiting = this.#largeWrites.wait(command, this.requestTimeoutMs(context), context);
     const waitedMs = waiting === undefined ? 0 : await waiting;
     if (waitedMs === 'timedOut') throw this.#recordFailedProposal(waitedMs);
@@ -203,6 +153,11 @@ export class LocalMember implements Member {
     return new UnavailableError(reason);
   }
 
+  /** `waitedMs` is what a large write has already waited. It shortens the caller's timeout, but not the server's. */
+  requestTimeoutMs(context: RequestContext, waitedMs = 0): number {
+    return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#config.requestTimeoutMs);
+  }
+
   async barrier(context: RequestContext): Promise<void> {
     const response = await new Promise<BarrierResponse>((reply) => {
       this.#node.enqueue({ type: 'barrier', timeoutMs: this.requestTimeoutMs(context), reply });
@@ -210,10 +165,14 @@ export class LocalMember implements Member {
     if (response.type !== 'reached') throw new UnavailableError(response.reason);
   }
 
+  /**
+   * A client may write through another member, and then make a serializable read here before this member has applied
+   * the write. The entry has usually arrived already, so a wait of a few milliseconds lets the read see it.
+   */
   localBarrier(): Promise<void> | undefined {
     if (!this.#node.mayApplySoon) return undefined;
     return new Promise((resolve) => {
-      // The node checks timeouts only at a heartbeat, and not during a long command.
+      // The node checks timeouts only at a heartbeat, and not during a long command. So this wait has its own timer.
       const timer = this.clock.after(localBarrierMsMax, resolve);
       const reply = (): void => {
         timer.cancel();
@@ -223,17 +182,9 @@ export class LocalMember implements Member {
     });
   }
 
-  get recoveryWait(): WaitLeft {
-    return this.#node.recovery.waitLeft(this.#node.machine);
-  }
-
-  get frozenLeftMs(): number {
-    return this.#node.status().frozenLeftMs;
-  }
-
   /**
-   * Waits until the versions compacted at `revision` are swept. This may outlast the server's request timeout, up to
-   * the caller's deadline, as long as the removal makes progress.
+   * Removing a long history can outlast the server's request timeout. So after a timeout this waits again, as long as
+   * the sweep has advanced and the caller's deadline has not passed.
    */
   async waitForSweep(revision: number, context: RequestContext): Promise<void> {
     const deadlineMs = this.clock.nowMs() + (context.timeoutMs ?? Number.POSITIVE_INFINITY);
@@ -244,11 +195,9 @@ export class LocalMember implements Member {
         this.#node.enqueue({ type: 'awaitCompaction', revision, timeoutMs, reply });
       });
       if (response.type === 'reached') return;
-      const shouldGiveUp =
-        this.#node.machine.compaction.position === positionBefore || this.clock.nowMs() >= deadlineMs;
-      if (response.reason !== 'timedOut' || shouldGiveUp || context.signal.aborted) {
-        throw new UnavailableError(response.reason);
-      }
+      const hasAdvanced = this.#node.machine.compaction.position !== positionBefore;
+      const waitsAgain = hasAdvanced && this.clock.nowMs() < deadlineMs && response.reason === 'timedOut';
+      if (!waitsAgain || context.signal.aborted) throw new UnavailableError(response.reason);
     }
   }
 
@@ -268,12 +217,120 @@ export class LocalMember implements Member {
     });
   }
 
+  /**
+   * With `NO_MEMBER` as the target, any other member may take over. The node only reports that the transfer has begun,
+   * so this polls for the new leader.
+   */
+  async moveLeader(target: MemberId, context: RequestContext): Promise<boolean> {
+    const hasStarted = await new Promise<boolean>((reply) => {
+      this.#node.enqueue({ type: 'transfer', target, reply });
+    });
+    if (!hasStarted) return false;
+    const { raft } = this.#node;
+    const deadlineMs =
+      this.clock.nowMs() + Math.min(this.requestTimeoutMs(context), 2 * this.options.electionTimeoutMs);
+    while (this.clock.nowMs() < deadlineMs && !context.signal.aborted) {
+      if (raft.leader !== NO_MEMBER && raft.leader !== raft.id) return target === NO_MEMBER || raft.leader === target;
+      await new Promise<void>((resolve) => this.clock.after(5, resolve));
+    }
+    return false;
+  }
+
+  // ── the applied state ──
+
+  get state(): MemberState {
+    return this.#node.machine;
+  }
+
+  async whenFullyApplied(): Promise<void> {
+    while (!this.#node.machine.isBetweenEntries) await new Promise<void>((resolve) => this.clock.after(1, resolve));
+  }
+
+  header(): MemberHeader {
+    const { raft, machine } = this.#node;
+    return { clusterId: this.#config.clusterId, memberId: raft.id, revision: machine.revision, term: raft.term };
+  }
+
+  digest(): StateDigest {
+    const { machine } = this.#node;
+    return { ...machine.digestAtIndex(), revision: machine.revision };
+  }
+
+  /** The Raft configuration lists the members; their `publish` commands add names and client URLs. */
+  members(): readonly MemberEntry[] {
+    const { machine } = this.#node;
+    const published = new Map(machine.memberAttributes.list().map((record) => [record.id, record]));
+    const membership = decodeMembership(machine.configuration);
+    return (membership?.members ?? []).map(({ id, peerUrls }) => ({
+      id,
+      name: published.get(id)?.name ?? '',
+      peerUrls,
+      clientUrls: published.get(id)?.clientUrls ?? [],
+      isLearner: membership?.configuration.learners.includes(id) ?? false,
+    }));
+  }
+
+  get recoveryWait(): WaitLeft {
+    return this.#node.recovery.waitLeft(this.#node.machine);
+  }
+
+  get frozenLeftMs(): number {
+    return this.#node.status().frozenLeftMs;
+  }
+
   findNextToExpire(countMax: number): Steps<readonly LeaseId[]> {
     return findNextToExpire(this.#node.machine.lessor, this.#node, countMax);
   }
 
   get teamSizes(): readonly TeamSize[] {
     return this.#node.space.teamSizes;
+  }
+
+  // ── this member's role and health ──
+
+  get leader(): MemberId {
+    return this.#node.raft.leader;
+  }
+
+  get leadingTerm(): number | undefined {
+    const { role, term } = this.#node.raft;
+    return role === 'leader' ? term : undefined;
+  }
+
+  /**
+   * Learners refuse most RPCs. A member that was added as a voter is a learner in Raft too, until it has caught up and
+   * the leader promotes it (`autoPromote`). It serves clients meanwhile, so it does not count as a learner here.
+   */
+  get isLearner(): boolean {
+    const { raft, machine } = this.#node;
+    const { learners } = raft.configuration;
+    if (learners.length === 0 || !learners.includes(raft.id)) return false;
+    const membership = raft.status().membership ?? decodeMembership(machine.configuration);
+    return membership?.change?.autoPromote.includes(raft.id) !== true;
+  }
+
+  get suspendReason(): Member['suspendReason'] {
+    return this.#node.corruptionChecker.suspendReason;
+  }
+
+  onSuspended(listener: () => void): void {
+    this.#suspendListeners.push(listener);
+  }
+
+  get isCutOff(): boolean {
+    return this.#node.health.isCutOff;
+  }
+
+  get lacksSpace(): boolean {
+    return this.#node.space.redirectsClients;
+  }
+
+  problems(): readonly Problem[] {
+    return this.#node.health.problems();
+  }
+
+  clocksMs(): readonly number[] {
+    return [...this.#node.health.clocksMs().values()];
   }
 
   status(): MemberStatus {
@@ -295,8 +352,8 @@ export class LocalMember implements Member {
   }
 
   /**
-   * Adds the alarms that are not in the state. A corrupt member has stopped applying entries, including the one that
-   * raises its own.
+   * Lists the alarms in the state, and two kinds that it lacks. A full quota or a shortage of space is reported as an
+   * alarm without being stored. A corrupt member has stopped applying entries, including the one that raises its alarm.
    */
   #alarms(): readonly RaisedAlarm[] {
     const { machine, options, space } = this.#node;
@@ -307,54 +364,26 @@ export class LocalMember implements Member {
     return [...alarms.list(), ...added.filter(({ member, kind }) => !alarms.hasForMember(member, kind))];
   }
 
-  header(): MemberHeader {
-    const { raft, machine } = this.#node;
-    return { clusterId: this.#config.clusterId, memberId: raft.id, revision: machine.revision, term: raft.term };
-  }
-
-  digest(): StateDigest {
-    const { machine } = this.#node;
-    return { ...machine.digestAtIndex(), revision: machine.revision };
-  }
-
-  /** Resolves when `target` leads or the transfer fails. With `NO_MEMBER`, any other member may lead. */
-  async moveLeader(target: MemberId, context: RequestContext): Promise<boolean> {
-    const hasStarted = await new Promise<boolean>((reply) => {
-      this.#node.enqueue({ type: 'transfer', target, reply });
-    });
-    if (!hasStarted) return false;
-    const { raft } = this.#node;
-    const deadlineMs =
-      this.clock.nowMs() + Math.min(this.requestTimeoutMs(context), 2 * this.options.electionTimeoutMs);
-    while (this.clock.nowMs() < deadlineMs && !context.signal.aborted) {
-      if (raft.leader !== NO_MEMBER && raft.leader !== raft.id) return target === NO_MEMBER || raft.leader === target;
-      await new Promise<void>((resolve) => this.clock.after(5, resolve));
-    }
-    return false;
-  }
+  // ── maintenance of the disk ──
 
   defragment(context: RequestContext): Promise<void> {
     return this.#config.maintenance.defragment(this.requestTimeoutMs(context));
   }
 
   async snapshot(context: RequestContext): Promise<MemberSnapshot> {
-    // A member whose history has diverged is suspended too, but its state is valid and must be saved.
+    // Only a lost or invalid state is refused, and not every suspended member. One whose history has diverged from the
+    // cluster's is suspended too, but its state is valid, and the operator must be able to save it.
     if (this.#node.raft.needsSnapshot) throw new UnavailableError(this.suspendReason ?? 'noLeader');
     return this.#config.maintenance.snapshot(this.requestTimeoutMs(context));
-  }
-
-  /** `waitedMs` in `LargeWriteThrottle` counts against the caller's deadline but not the server's timeout. */
-  requestTimeoutMs(context: RequestContext, waitedMs = 0): number {
-    return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#config.requestTimeoutMs);
   }
 }
 
 /**
  * Generates positive int64s, as etcd's idutil does: 15 bits of the member's ID, then a 48-bit counter that begins after
- * `firstNumber`.
+ * `firstNumber`. The ID 0 would mean "no lease", and becomes 1.
  */
 function leaseIdGenerator(member: MemberId, firstNumber: bigint): () => LeaseId {
-  // The higher prefixes belong to teams.
+  // A prefix of `teamNumberMin` or more would mark the lease as a team's (src/proto/team.ts).
   const prefix = ((member & 0x7fffn) % BigInt(teamNumberMin)) << 48n;
   let counter = firstNumber;
   return () => {

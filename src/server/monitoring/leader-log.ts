@@ -102,8 +102,8 @@ export class NoLeaderWarning {
     if (rejected !== undefined) {
       return `${problem}, and the handshake with ${rejected.label} fails: ${rejected.rejection}`;
     }
-    const recovery = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
-    const remedy = `start them; if they have moved, set --peer-dial; ${recovery}`;
+    const ifLost = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
+    const remedy = `start them; if they have moved, set --peer-dial; ${ifLost}`;
     return `${problem}, and these members are unreachable: ${absent.map(({ label }) => label).join(', ')}; ${remedy}`;
   }
 }

@@ -52,7 +52,7 @@ export function createLostLeaseLog(
  */
 function logFields(
   { state, leaseHistory }: Pick<Member, 'state' | 'leaseHistory'>,
-  { revocation, revokedMs, renewal, probe }: LostLease,
+  { revocation, revokedMs, renewal, ping }: LostLease,
 ) {
   const { history, compactRevision } = state;
   const { id, grantedMs, keyCount, revision } = revocation;
@@ -74,7 +74,7 @@ function logFields(
     renewedBy: address,
     ...(user === '' ? {} : { user }),
     silentMs,
-    client: clientStateTexts[isLastRenewal ? clientStateOf(renewal.caller, probe) : 'unknown'],
+    client: clientStateTexts[isLastRenewal ? clientStateOf(renewal.caller, ping) : 'unknown'],
     ...(wasInterrupted ? { meanwhile: 'the leader changed, or this member was paused' } : {}),
   };
 }

@@ -55,9 +55,10 @@ export function explainService({ member, headers }: Api): ServiceMethods {
       const id = toBigInt(request.id);
       if (!member.state.authorizer.isVisible(ctx.caller, id)) throwIfDenied('permissionDenied');
       const life = await describeLiveLease(member, id, ctx);
+      // If the lease has just expired, its client is being pinged. The result of that belongs in the report.
       member.lostLeases.poll();
       const lost = member.lostLeases.get(id);
-      if (lost !== undefined) await member.lostLeases.waitForProbe(lost);
+      if (lost !== undefined) await member.lostLeases.waitForPing(lost);
       const { leaseHistory } = member;
       const revocation = life === undefined ? leaseHistory.findRevocation(id) : undefined;
       return {
@@ -120,7 +121,10 @@ function describeRevocation(
   };
 }
 
-/** Returns the first key that changed at the revision and that the caller may read. Other keys do not affect it. */
+/**
+ * Returns one of the keys that were deleted with the lease: the first of the revision that the caller may read. For a
+ * caller with limited access, a revision with many changes is not searched.
+ */
 function findReadableKey({ state }: Member, revision: number, { caller }: CallContext): Uint8Array | undefined {
   const { history, authorizer, compactRevision } = state;
   const readable = authorizer.readableRanges(caller);
@@ -133,7 +137,7 @@ function findReadableKey({ state }: Member, revision: number, { caller }: CallCo
   return undefined;
 }
 
-/** Describes the last renewal through this member, the ping of its client at expiry, and the client's recovery. */
+/** Describes the last renewal through this member, the ping of its client at expiry, and when the client returned. */
 function describeRenewals(
   member: Member,
   id: LeaseId,
@@ -145,20 +149,21 @@ function describeRenewals(
   const revokedMs = revocation ? revocationTimeMs(member.leaseHistory, revocation, nowMs) : Number.POSITIVE_INFINITY;
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
   const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
+  // The client may have tried to renew the lease after its end. Such an attempt does not count as a renewal.
   const renewal =
     lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= revokedMs ? lastAttempt : undefined);
-  // The client counts as recovered once it responds to a ping or tries to renew the lease.
-  const recoveredMs = Math.min(
-    ...[lost?.probe.recoveredMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
+  // The client has returned once it responds to a ping or tries to renew the lease after its end. Infinity until then.
+  const returnedMs = Math.min(
+    ...[lost?.ping.returnedMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
   );
-  if (renewal === undefined && !Number.isFinite(recoveredMs)) return undefined;
+  if (renewal === undefined && !Number.isFinite(returnedMs)) return undefined;
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
     firstAgoMs: renewal && ago(renewal.firstMs),
-    heardAgoMs: lost?.probe.heardMs === undefined ? undefined : ago(lost.probe.heardMs),
-    client: renewal && clientStates[clientStateOf(renewal.caller, lost?.probe)],
-    backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
+    heardAgoMs: lost?.ping.heardMs === undefined ? undefined : ago(lost.ping.heardMs),
+    client: renewal && clientStates[clientStateOf(renewal.caller, lost?.ping)],
+    backAgoMs: Number.isFinite(returnedMs) ? ago(returnedMs) : undefined,
   };
 }
 

@@ -1,7 +1,10 @@
 /**
- * Diagnoses leases that expired although a client had been renewing them through this member. The client's connection
- * is pinged immediately, because the client may recover later. Neither a paused process nor a partitioned one responds,
- * but the host of a paused process still acknowledges TCP segments.
+ * Diagnoses leases that expired although a client had been renewing them through this member, for the log and for
+ * Lease/Explain. `poll` follows the revocations in `LeaseHistory`, which are numbered in sequence. For each expiry, it
+ * pings the connection that last renewed the lease. It does so at once, because the client may return later.
+ *
+ * Neither a paused process nor a partitioned one responds, but the host of a paused process still acknowledges TCP
+ * segments. So if no response comes, the kernel's TCP state tells the two apart.
  */
 import { type LeaseHistory, type RevocationRecord, revocationsMax } from '../../../core/node/lease-history.ts';
 import type { LeaseId } from '../../../core/store/commands/command.ts';
@@ -10,27 +13,32 @@ import type { HostClock } from '../host-clock.ts';
 import type { LastRenewal, LeaseCaller, LeaseCallers } from './callers.ts';
 
 /**
- * The result of a probe.
+ * The result of a ping.
  * - `responsive`: the client responded promptly.
  * - `closed`: its connection was closed.
  * - `paused`: its host acknowledged the ping, but the process did not respond.
  * - `unreachable`: the ping was not acknowledged.
  * - `silent`: either `paused` or `unreachable`.
  */
-type ProbeState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' | 'silent';
-export type ClientState = ProbeState | 'refused' | 'closedOrRefused';
+type PingState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' | 'silent';
+/** `refused` means that the client has lost its access; see `clientStateOf`. */
+export type ClientState = PingState | 'refused' | 'closedOrRefused';
 
-/** A liveness probe of one connection, shared by all of its leases that expired at about the same time. */
-export interface ClientProbe {
+/**
+ * A ping of one connection, shared by all of its leases that expired at about the same time. Its `state` is *pending*
+ * while it is `unknown` and there is time left. After a bad result it stays *outstanding*, to see if the client
+ * returns.
+ */
+export interface ClientPing {
   readonly liveness: ConnectionLiveness | undefined;
   readonly startedMs: number;
-  /** When the client had last sent data before the probe. */
+  /** When the client had last sent data before the ping. */
   readonly heardMs: number | undefined;
   /** Whether the client's user no longer existed. */
   readonly isUserRemoved: boolean;
-  state: ProbeState;
+  state: PingState;
   /** When an unresponsive client sent data again; 0 until then. */
-  recoveredMs: number;
+  returnedMs: number;
   /** Whether the kernel's TCP state has been requested. */
   tcpCheckStarted: boolean;
 }
@@ -39,16 +47,16 @@ export interface LostLease {
   readonly revocation: RevocationRecord;
   readonly revokedMs: number;
   readonly renewal: LastRenewal;
-  readonly probe: ClientProbe;
+  readonly ping: ClientPing;
 }
 
 const pingTimeoutMs = 1_000;
 /** Also allows for reading the kernel's TCP state, which is sampled once a second. */
-const probeTimeoutMs = 3 * pingTimeoutMs;
-const probePollMs = 50;
-/** Limits on the revocations examined per poll, and on the outstanding probes. */
+const pendingMsMax = 3 * pingTimeoutMs;
+const pingPollMs = 50;
+/** Limits on the revocations examined per poll, and on the outstanding pings. */
 const revocationsPerPoll = 10_000;
-const probesMax = 10_000;
+const pingsMax = 10_000;
 
 /** Whether the client's host has acknowledged all data sent on a connection; undefined if that is unknown. */
 type TcpCheck = (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
@@ -59,13 +67,15 @@ export class LostLeases {
   readonly #clock: HostClock;
   readonly #isAcknowledged: TcpCheck;
   readonly #isRemoved: (user: string) => boolean;
-  /** Ring buffers indexed like the revocations in `LeaseHistory`. Those include expiries. */
+  /**
+   * For each recent expiry, its last renewal and its ping. The index is the sequence number modulo `revocationsMax`.
+   */
   readonly #renewals: (LastRenewal | undefined)[] = [];
-  readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
-  /** Outstanding probes, oldest first. */
-  #probes: ClientProbe[] = [];
-  /** The latest probe of each connection. */
-  readonly #latestProbes = new WeakMap<ConnectionLiveness, ClientProbe>();
+  readonly #pingsByRevocation: (ClientPing | undefined)[] = [];
+  /** Outstanding pings, oldest first. */
+  #pings: ClientPing[] = [];
+  /** The latest ping of each connection. */
+  readonly #latestPings = new WeakMap<ConnectionLiveness, ClientPing>();
   /** Sequence numbers of the next revocation for `poll` and for `takeDiagnosed`. */
   #nextUnexamined = 0;
   #nextUnreported = 0;
@@ -84,15 +94,15 @@ export class LostLeases {
     this.#isAcknowledged = isAcknowledged;
   }
 
-  /** Starts probes for newly expired leases and updates the outstanding ones. Call it several times a second. */
+  /** Starts pings for newly expired leases and updates the outstanding ones. Call it several times a second. */
   poll(): void {
     const nowMs = this.#clock.nowMs();
     const { count } = this.#leaseHistory;
     const last = Math.min(count, this.#nextUnexamined + revocationsPerPoll);
     for (; this.#nextUnexamined < last; this.#nextUnexamined++) this.#examine(this.#nextUnexamined, nowMs);
-    const probes = this.#probes.slice(-probesMax);
-    this.#probes = [];
-    for (const probe of probes) if (this.#updateProbe(probe, nowMs) === 'outstanding') this.#probes.push(probe);
+    const pings = this.#pings.slice(-pingsMax);
+    this.#pings = [];
+    for (const ping of pings) if (this.#updatePing(ping, nowMs) === 'outstanding') this.#pings.push(ping);
   }
 
   get(id: LeaseId): LostLease | undefined {
@@ -100,7 +110,7 @@ export class LostLeases {
   }
 
   /**
-   * Returns up to `countMax` expired leases that had been renewed at least once and whose probes have finished or timed
+   * Returns up to `countMax` expired leases that had been renewed at least once and whose pings have finished or timed
    * out, and the number omitted. Each lease is reported once.
    */
   takeDiagnosed(countMax: number): { readonly leases: readonly LostLease[]; readonly omitted: number } {
@@ -110,8 +120,9 @@ export class LostLeases {
     this.#nextUnreported = Math.max(this.#nextUnreported, this.#nextUnexamined - revocationsMax);
     for (; this.#nextUnreported < this.#nextUnexamined; this.#nextUnreported++) {
       const slot = this.#nextUnreported % revocationsMax;
+      // Skips what was not an expiry, and leases that no client has renewed through this member.
       if (this.#renewals[slot]?.caller.isGrant !== false) continue;
-      if (this.#isPending(this.#probesByRevocation[slot] as ClientProbe, nowMs)) break;
+      if (this.#isPending(this.#pingsByRevocation[slot] as ClientPing, nowMs)) break;
       const lost = leases.length < countMax ? this.#getBySequence(this.#nextUnreported) : undefined;
       if (lost === undefined) omitted++;
       else leases.push(lost);
@@ -119,92 +130,93 @@ export class LostLeases {
     return { leases, omitted };
   }
 
-  /** Resolves when the probe has finished or timed out. */
-  async waitForProbe({ probe }: LostLease): Promise<void> {
-    while (this.#isPending(probe, this.#clock.nowMs())) {
-      await new Promise<void>((resolve) => this.#clock.after(probePollMs, resolve));
+  /** Resolves when the ping has finished or timed out. */
+  async waitForPing({ ping }: LostLease): Promise<void> {
+    while (this.#isPending(ping, this.#clock.nowMs())) {
+      await new Promise<void>((resolve) => this.#clock.after(pingPollMs, resolve));
       this.poll();
     }
   }
 
-  #isPending({ liveness, state, startedMs }: ClientProbe, nowMs: number): boolean {
-    return liveness !== undefined && state === 'unknown' && nowMs - startedMs < probeTimeoutMs;
+  #isPending({ liveness, state, startedMs }: ClientPing, nowMs: number): boolean {
+    return liveness !== undefined && state === 'unknown' && nowMs - startedMs < pendingMsMax;
   }
 
   #examine(sequence: number, nowMs: number): void {
     const id = this.#leaseHistory.expiredIdAt(sequence);
     const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
     this.#renewals[sequence % revocationsMax] = renewal;
-    this.#probesByRevocation[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller, nowMs);
+    this.#pingsByRevocation[sequence % revocationsMax] = renewal && this.#startPing(renewal.caller, nowMs);
   }
 
   #getBySequence(sequence: number): LostLease | undefined {
     if (sequence < 0 || sequence >= this.#nextUnexamined) return undefined;
     const revocation = this.#leaseHistory.revocationAt(sequence);
     const renewal = this.#renewals[sequence % revocationsMax];
-    const probe = this.#probesByRevocation[sequence % revocationsMax];
-    if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
+    const ping = this.#pingsByRevocation[sequence % revocationsMax];
+    if (revocation === undefined || renewal === undefined || ping === undefined) return undefined;
     const revokedMs = revocationTimeMs(this.#leaseHistory, revocation, this.#clock.nowMs());
-    return { revocation, revokedMs, renewal, probe };
+    return { revocation, revokedMs, renewal, ping };
   }
 
-  #startProbe({ liveness, user }: LeaseCaller, nowMs: number): ClientProbe {
-    const latest = liveness && this.#latestProbes.get(liveness);
+  #startPing({ liveness, user }: LeaseCaller, nowMs: number): ClientPing {
+    const latest = liveness && this.#latestPings.get(liveness);
     const isUserRemoved = this.#isRemoved(user);
     if (latest?.isUserRemoved === isUserRemoved && nowMs - latest.startedMs < pingTimeoutMs) return latest;
-    const probe: ClientProbe = {
+    const ping: ClientPing = {
       liveness,
       startedMs: nowMs,
       heardMs: liveness?.lastReceivedMs,
       isUserRemoved,
       state: 'unknown',
-      recoveredMs: 0,
+      returnedMs: 0,
       tcpCheckStarted: false,
     };
-    if (liveness === undefined) return probe;
-    this.#latestProbes.set(liveness, probe);
-    if (this.#updateProbe(probe, nowMs) === 'outstanding') {
+    if (liveness === undefined) return ping;
+    this.#latestPings.set(liveness, ping);
+    if (this.#updatePing(ping, nowMs) === 'outstanding') {
       liveness.ping();
-      this.#probes.push(probe);
+      this.#pings.push(ping);
     }
-    return probe;
+    return ping;
   }
 
-  /** Updates a probe from the state of its connection. An outstanding probe must be polled again. */
-  #updateProbe(probe: ClientProbe, nowMs: number): 'finished' | 'outstanding' {
-    const { liveness, startedMs, state } = probe;
+  /** Updates a ping from the state of its connection. An outstanding ping must be polled again. */
+  #updatePing(ping: ClientPing, nowMs: number): 'finished' | 'outstanding' {
+    const { liveness, startedMs, state } = ping;
     if (liveness === undefined) return 'finished';
     if (liveness.lastReceivedMs > startedMs) {
-      if (state === 'unknown') probe.state = 'responsive';
-      else probe.recoveredMs = liveness.lastReceivedMs;
+      if (state === 'unknown') ping.state = 'responsive';
+      else ping.returnedMs = liveness.lastReceivedMs;
       return 'finished';
     }
     if (liveness.closedAtMs !== undefined) {
-      if (state === 'unknown') probe.state = 'closed';
+      if (state === 'unknown') ping.state = 'closed';
       return 'finished';
     }
-    if (state === 'unknown' && !probe.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs) {
-      void this.#checkTcp(probe, liveness);
+    if (state === 'unknown' && !ping.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs) {
+      void this.#checkTcp(ping, liveness);
     }
     return 'outstanding';
   }
 
-  async #checkTcp(probe: ClientProbe, { ports }: ConnectionLiveness): Promise<void> {
-    probe.tcpCheckStarted = true;
+  async #checkTcp(ping: ClientPing, { ports }: ConnectionLiveness): Promise<void> {
+    ping.tcpCheckStarted = true;
     const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
-    probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
+    ping.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
   }
 }
 
 /**
- * A client without a user may have given up its lease, or exited, when another member refused another call. It may
- * also have been paused or killed before.
+ * Combines the ping with what is known of the client's access. If its user was deleted, another member may have refused
+ * one of its calls, upon which it gave up the lease or exited. So a client that responds counts as refused. One whose
+ * connection is closed may have been refused too, or killed before that.
  */
-export function clientStateOf(caller: LeaseCaller, probe: ClientProbe | undefined): ClientState {
+export function clientStateOf(caller: LeaseCaller, ping: ClientPing | undefined): ClientState {
   if (caller.isRefused) return 'refused';
-  if (probe?.isUserRemoved !== true) return probe?.state ?? 'unknown';
-  if (probe.state === 'responsive') return 'refused';
-  return probe.state === 'closed' ? 'closedOrRefused' : probe.state;
+  if (ping?.isUserRemoved !== true) return ping?.state ?? 'unknown';
+  if (ping.state === 'responsive') return 'refused';
+  return ping.state === 'closed' ? 'closedOrRefused' : ping.state;
 }
 
 /** Converts the time of a revocation to the member's clock. `history.hostMs` corresponds to `history.monoMs`. */

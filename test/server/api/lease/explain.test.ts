@@ -135,7 +135,7 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
     expire(member, id);
     await advance(100);
   };
-  const stateOf = (id: bigint) => lost.get(id)?.probe.state;
+  const stateOf = (id: bigint) => lost.get(id)?.ping.state;
   const connections = Array.from({ length: 5 }, () => new FakeConnection());
   const [first, second, third, fourth, fifth] = connections as [
     FakeConnection,
@@ -152,7 +152,7 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   expect([stateOf(1n), stateOf(2n)]).toEqual(['paused', 'paused']);
   first.lastReceivedMs = nowMs + 5_000;
   await advance(6_000);
-  expect(lost.get(2n)?.probe).toMatchObject({ state: 'paused', recoveredMs: first.lastReceivedMs });
+  expect(lost.get(2n)?.ping).toMatchObject({ state: 'paused', returnedMs: first.lastReceivedMs });
   for (const [id, liveness, acknowledged, state] of [
     [3n, second, false, 'unreachable'],
     [4n, third, undefined, 'silent'],
@@ -194,8 +194,8 @@ test.each([
   nowMs += 1_000;
   if (kind === 'responsive') liveness.lastReceivedMs = nowMs;
   lost.poll();
-  await vi.waitFor(() => expect(clientStateOf(caller, lost.get(1n)?.probe)).toBe(expected));
-  expect(lost.get(1n)?.probe.heardMs).toBe(48_000);
+  await vi.waitFor(() => expect(clientStateOf(caller, lost.get(1n)?.ping)).toBe(expected));
+  expect(lost.get(1n)?.ping.heardMs).toBe(48_000);
 });
 
 test('in a mass expiry, the most recent leases are retained, and each renewed one is reported or counted', () => {

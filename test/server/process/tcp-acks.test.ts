@@ -1,7 +1,7 @@
 /** Reading unacknowledged byte counts from the kernel's TCP table. */
 import { createServer, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import { TcpAckProbe } from '../../../src/server/process/tcp-ack-probe.ts';
+import { TcpAcks } from '../../../src/server/process/tcp-acks.ts';
 
 const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:094B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1 0 100 0 0 10 0
@@ -14,14 +14,14 @@ const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->whe
 test('concurrent queries share one read per second, and each gets the row of its local end', async () => {
   let reads = 0;
   const pauses: (() => void)[] = [];
-  const probe = new TcpAckProbe(
+  const acks = new TcpAcks(
     async function* () {
       reads++;
       yield table;
     },
     () => new Promise<void>((resolve) => void pauses.push(resolve)),
   );
-  const query = (local: number, remote: number) => probe.isAcknowledged({ local, remote });
+  const query = (local: number, remote: number) => acks.isAcknowledged({ local, remote });
   const results = [query(2379, 50_000), query(50_000, 2379), query(2379, 50_001), query(50_000, 2380)];
   expect(await Promise.all(results)).toEqual([false, true, undefined, undefined]);
   const later = Promise.all(Array.from({ length: 500 }, () => query(50_000, 2379)));
@@ -42,8 +42,8 @@ test('data sent to a process that does not read is still acknowledged', { tags: 
   try {
     const { localPort: local = 0, remotePort: remote = 0 } = (await accepted).on('error', () => {});
     (await accepted).write('are you there?');
-    await expect.poll(() => new TcpAckProbe().isAcknowledged({ local, remote })).toBe(true);
-    expect(await new TcpAckProbe().isAcknowledged({ local, remote: 1 })).toBeUndefined();
+    await expect.poll(() => new TcpAcks().isAcknowledged({ local, remote })).toBe(true);
+    expect(await new TcpAcks().isAcknowledged({ local, remote: 1 })).toBeUndefined();
   } finally {
     client.destroy();
     server.close();

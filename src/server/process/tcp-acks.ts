@@ -23,7 +23,7 @@ const tableBytesMax = 4 * 1024 * 1024;
 /** The delay between two reads of the table. */
 const pauseMs = 1_000;
 
-export class TcpAckProbe {
+export class TcpAcks {
   readonly #read: () => AsyncIterable<string>;
   readonly #pause: (ms: number) => Promise<unknown>;
   #queries: Query[] = [];
