@@ -58,7 +58,7 @@ export class MemberRunner {
     this.#pendingRestart = undefined;
     const exited = this.#process.kill();
     this.#isPaused = false;
-    this.#guard();
+    this.#updateWatchdog();
     return exited;
   }
 
@@ -79,7 +79,7 @@ export class MemberRunner {
   pause(): void {
     if (!this.#isUp()) return;
     this.#isPaused = true;
-    this.#guard();
+    this.#updateWatchdog();
     this.#process.signal('SIGSTOP');
   }
 
@@ -87,7 +87,7 @@ export class MemberRunner {
     this.#process.signal('SIGCONT');
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#guard();
+    this.#updateWatchdog();
   }
 
   /** Resolves when the process has exited and the temporary directories are deleted. Never rejects. */
@@ -107,15 +107,15 @@ export class MemberRunner {
       if (error === undefined) return;
       if (this.#watchdog === undefined) await this.#removeTempDirs();
       this.#isPaused = false;
-      this.#guard();
+      this.#updateWatchdog();
       if (!this.#isStopped) this.onFailed(error);
     });
     return process;
   }
 
-  #guard(): void {
+  #updateWatchdog(): void {
     if (this.#isStopped) return;
-    this.#watchdog?.guard(this.#command, this.#isPaused && this.#process.isRunning ? this.#process.pid : undefined);
+    this.#watchdog?.track(this.#command, this.#isPaused && this.#process.isRunning ? this.#process.pid : undefined);
   }
 
   async #removeTempDirs(): Promise<void> {

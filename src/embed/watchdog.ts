@@ -33,7 +33,7 @@ export class Watchdog {
   #running: { readonly child: ChildProcess; readonly exited: Promise<unknown> } | undefined;
 
   /** If the application ends before `release`, deletes the member's temporary directories and kills `pausedPid`. */
-  guard(member: MemberCommand, pausedPid?: number): void {
+  track(member: MemberCommand, pausedPid?: number): void {
     const { tempDirs, env } = member;
     if (tempDirs.length === 0 && pausedPid === undefined && !this.#members.has(member)) return;
     this.#members.set(member, { tempDirs, pausedPid });

@@ -8,6 +8,6 @@ export type TaskOutcome = 'succeeded' | 'failed' | 'unused';
 export interface CallContext extends RpcContext {
   /** The place of a write or large read in its `FairQueue`. The method may release it early. */
   permit?: { release(outcome: TaskOutcome): void };
-  /** The authenticated user, set by `guardAuth`. While authentication is disabled, only a certificate names one. */
+  /** The authenticated user, set by `checkAuth`. While authentication is disabled, only a certificate names one. */
   caller?: Caller | undefined;
 }

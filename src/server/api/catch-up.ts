@@ -1,9 +1,10 @@
 /**
  * Tracks whether this member has caught up with the leader (docs/internals/api.md#catching-up). It may be behind after
  * a start, after it was cut off, and when a snapshot arrives. It has caught up once a read barrier completes in time.
- * `guardCatchUp` delays or refuses requests meanwhile.
+ * `checkCatchUp` delays or refuses requests meanwhile.
  * Invariants: K5 (serializable reads return real past states).
  */
+import { unreachable } from '../../base/assert.ts';
 import type { Problem } from '../../core/node/health/health.ts';
 import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
 import type { HostClock } from './host-clock.ts';
@@ -53,6 +54,7 @@ export class CatchUp {
   #phaseSinceMs = 0;
   /** See `msSinceServing`. Undefined until the phase has become `current`. */
   #lastServingMs: number | undefined;
+  /** `isCutOff` at the last `update`. */
   #wasCutOff = false;
   /** Whether a barrier has completed in time since `begin`. Only a leader can be `current` without that. */
   #hasCaughtUp = true;
@@ -74,8 +76,9 @@ export class CatchUp {
   }
 
   /**
-   * For a member that is not `current`: the time since it was, or since it was then cut off, which ends the keep-alive
-   * streams that have stayed. Infinity if it has not served since its start.
+   * How long the clients of this member have been looking for another one; `delayPreface` is brief while that is short.
+   * It counts from when the member stopped being `current`. It starts again if the member is then cut off, because only
+   * that ends its keep-alive streams. Infinity if the member has not served since its start.
    */
   get msSinceServing(): number {
     return this.#member.clock.nowMs() - (this.#lastServingMs ?? Number.NEGATIVE_INFINITY);
@@ -131,18 +134,39 @@ export class CatchUp {
     // The clients of a corrupt member must see that error.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (lacksSpace) this.#enter('outOfSpace');
-    else if (this.#phase === 'outOfSpace') this.#restart();
-    else if (this.isInProgress) this.#advance();
-    else if (this.#phase === 'isolated') {
-      if (this.#canCatchUp()) this.begin();
-    } else if (isCutOff) this.#enter('isolated');
-    else if (!this.#hasCaughtUp) {
-      if (this.#member.status().isLeader) this.#requestBarrier();
-      else this.begin();
+    else this.#updatePhase();
+  }
+
+  #updatePhase(): void {
+    switch (this.#phase) {
+      case 'checking':
+      case 'behind':
+        this.#continueCatchingUp();
+        break;
+      case 'outOfSpace':
+        // The shortage is over.
+        this.#restart();
+        break;
+      case 'isolated':
+        if (this.#canCatchUp()) this.#restart();
+        break;
+      case 'current':
+        if (this.#member.isCutOff) this.#enter('isolated');
+        else if (!this.#hasCaughtUp) {
+          // It serves without a barrier only because it leads. As a follower, it must catch up first.
+          if (this.#member.status().isLeader) this.#requestBarrier();
+          else this.#restart();
+        }
+        break;
+      default:
+        unreachable(this.#phase);
     }
   }
 
-  /** A follower whose link works again, but slowly, still counts as cut off while it receives the log. */
+  /**
+   * Whether an isolated member can receive the log again. A follower with a slow link still counts as cut off while it
+   * does, so being cut off is not enough to say no. It takes a hung disk here, or a broken link to the leader.
+   */
   #canCatchUp(): boolean {
     const { leader, isLeader } = this.#member.status();
     if (leader === NO_MEMBER) return false;
@@ -153,10 +177,12 @@ export class CatchUp {
     return !isLeader && !this.#member.problems().some(preventsReplication);
   }
 
-  #advance(): void {
+  /** Applies the time limits while no barrier has succeeded, and requests the next one. */
+  #continueCatchingUp(): void {
     const member = this.#member;
     const { leader, isLeader } = member.status();
-    // Replication can fill a slow link, so that the member counts as cut off although it makes progress.
+    // Replication can fill a slow link, so that the member counts as cut off although it makes progress. So this does
+    // not ask `isCutOff`. It has contact with any known leader, unless that leader does not receive its messages.
     const isUnheard = member.problems().some((problem) => problem.member === leader && problem.kind === 'one_way_link');
     const hasContact = leader !== NO_MEMBER && !isUnheard;
     if (isLeader) {
@@ -202,6 +228,7 @@ export class CatchUp {
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
     this.#phaseSinceMs = this.#member.clock.nowMs();
+    // The phase is also `current` before the first `begin`, when the member has not served yet.
     const wasCurrent = this.#phase === 'current' && this.#lastServingMs !== undefined;
     if (wasCurrent || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
     this.#phase = phase;

@@ -59,7 +59,7 @@ type KeyReads =
   'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hasLockKeys' | 'hashKv' | 'newestVersionsFrom';
 type LeaseReads = 'listLeasesInSteps' | 'listLeaseKeysInSteps' | 'findLeases';
 
-/** The status that Maintenance.Status, health checks and the `hasleader` guard use. */
+/** The status that Maintenance.Status, health checks and the `hasleader` check use. */
 export interface MemberStatus {
   /** NO_MEMBER if unknown. */
   readonly leader: MemberId;
@@ -144,11 +144,11 @@ export interface Member {
   /** Queries the leader for a lease's TTL. Never rejects: a failure is an `unavailable` reply. */
   timeToLive(id: LeaseId, ctx: RequestContext): Promise<ClientLeaseResponse>;
   /**
-   * Whether this member was added as a learner and awaits promotion. A member added as a voter cannot vote until it is
-   * in sync either, but serves clients from the start. Read on every RPC.
+   * Whether this member was added as a learner and awaits promotion, so that it refuses most RPCs. A member added as a
+   * voter cannot vote until it is in sync either, but serves clients from the start. Read on every RPC.
    */
   readonly isLearner: boolean;
-  /** Whether this member has caught up with the leader. */
+  /** Tracks whether this member has caught up with the leader. */
   readonly catchUp: CatchUp;
   /** Whether this member has seen its name and client URLs in the member list since it started. */
   readonly isPublished: boolean;
@@ -182,10 +182,11 @@ export interface Member {
    */
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
-  readonly fileUses: FileUses;
-  /** Empty without teams. */
-  readonly teamSizes: readonly TeamSize[];
   readonly lostLeases: LostLeases;
+  /** When the client file of each team was last used. A team is a group of clients with its own namespace. */
+  readonly fileUses: FileUses;
+  /** The size of each team's data. Empty without teams. */
+  readonly teamSizes: readonly TeamSize[];
   /** Tells how long a lock has been held. */
   readonly holdTimer: HoldTimer;
   /** Finds the leases that expire first. The result is exact on the leader, and estimated from the TTLs elsewhere. */

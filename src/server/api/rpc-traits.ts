@@ -25,7 +25,7 @@ export interface RpcTraits {
    * - `counted`: only counts against the shared limits. Use it for reads and for an operator's rare writes.
    */
   readonly admission: 'write' | 'txn' | 'lock' | 'watcher' | 'counted';
-  /** A member that catches up serves the methods that examine or maintain it. `guardCatchUp` decides on the others. */
+  /** A member that catches up serves the methods that examine or maintain it. `checkCatchUp` decides on the others. */
   readonly catchUp: 'served' | 'held';
   /** Whether a learner serves it too: always, never, or for a serializable request. */
   readonly servedBy: 'learner' | 'voter' | 'serializable';

@@ -20,11 +20,13 @@ import { recoveryService } from './cluster/recovery.ts';
 import { clusterService } from './cluster/service.ts';
 import { ResponseHeaders } from './header.ts';
 import { healthService } from './health.ts';
-import { guardAuth } from './interceptors/auth.ts';
-import { guardCatchUp } from './interceptors/catch-up.ts';
-import { guardClients, guardLeader, guardState } from './interceptors/guards.ts';
+import { checkAuth } from './interceptors/auth.ts';
+import { checkCatchUp } from './interceptors/catch-up.ts';
+import { checkClients } from './interceptors/clients.ts';
+import { checkLeader } from './interceptors/leader.ts';
 import { instrument } from './interceptors/metrics.ts';
 import { awaitRecovery } from './interceptors/recovery-wait.ts';
+import { checkState } from './interceptors/state.ts';
 import { kvService } from './kv/service.ts';
 import { explainService } from './lease/explain.ts';
 import { leaseListService } from './lease/list.ts';
@@ -81,23 +83,23 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
     ...authService(api, logins),
     ...healthService(api),
   };
-  const stateGuard = guardState(member);
+  const stateCheck = checkState(member);
   // In the order in which a request passes them, after `instrument` has counted it.
   const interceptors: readonly Interceptor[] = [
     // Repeats or explains a request that the wait after a recovery has rejected.
     awaitRecovery(api),
     // Delays an RPC, or sends it to another member, while this one catches up with the leader.
-    guardCatchUp(api),
+    checkCatchUp(api),
     // Sets `ctx.caller`, if authentication is enabled.
-    guardAuth(api, logins),
+    checkAuth(api, logins),
     // Rejects an invalid client version, and most RPCs on a learner.
-    guardClients(member),
+    checkClients(member),
     // Rejects an RPC that requires a leader (`hasleader`) while there is none.
-    guardLeader(member),
+    checkLeader(member),
     // Under overload, queues writes fairly by client.
     (method, name) => admitMethod(method, name, admission),
     // Rejects access to keys and leases while this member's state is corrupt or missing.
-    (method, name) => (name in stateMethods ? stateGuard(method, name) : method),
+    (method, name) => (name in stateMethods ? stateCheck(method, name) : method),
     // Logs administrative acts.
     auditActs(api),
   ];

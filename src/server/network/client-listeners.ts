@@ -31,7 +31,7 @@ export function createListeners(
   const trustsCertificates = config.clusterFile !== undefined;
   const portOptions = {
     ...options,
-    guard: { hosts, origins, refusesForeignHosts, refusesForeignOrigins, clusterUrls, trustsCertificates },
+    accessRules: { hosts, origins, refusesForeignHosts, refusesForeignOrigins, clusterUrls, trustsCertificates },
     admission: new Admission(options.member, options.metrics.clients),
     gateway: config.jsonGateway,
     console: config.console,
@@ -48,7 +48,7 @@ export function createListeners(
       return { flag, url, listener: create({ ...base, accept: { ...options.accept, ...tls } }) };
     });
   // As in etcd, --host-whitelist does not apply to these, which probes reach by IP address.
-  const metricsOptions = { ...options, guard: { ...portOptions.guard, hosts: undefined } };
+  const metricsOptions = { ...options, accessRules: { ...portOptions.accessRules, hosts: undefined } };
   const httpOptions = { ...portOptions, only: 'http' } as const;
   const clientOptions =
     config.listenClientHttpUrls.length === 0 ? portOptions : ({ ...portOptions, only: 'grpc' } as const);

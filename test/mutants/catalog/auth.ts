@@ -110,7 +110,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'an open stream is not reauthorized after a password change',
     edits: [
       edit(
-        'src/server/api/interceptors/guards.ts',
+        'src/server/api/interceptors/state.ts',
         '    if (users.settings === settings) return;\n',
         '    if (users.settings.enabled === settings.enabled) return;\n',
       ),

@@ -5,7 +5,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const conflict = 'src/core/raft/conflict.ts';
 const catchUp = 'src/server/api/catch-up.ts';
-const guard = 'src/server/api/interceptors/catch-up.ts';
+const interceptor = 'src/server/api/interceptors/catch-up.ts';
 
 export const recoveryMutants: readonly Mutant[] = [
   {
@@ -70,7 +70,9 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N8',
     what: 'the requests that waited are served when the member turns out to be behind',
-    edits: [edit(guard, '      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);\n', '')],
+    edits: [
+      edit(interceptor, '      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);\n', ''),
+    ],
     caughtBy: ['K5'],
     searches: ['scenario:restarted-member'],
   },

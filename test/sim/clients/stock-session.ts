@@ -53,7 +53,7 @@ export class StockSession {
   }
 
   /**
-   * A member that is cut off refuses the stream (`server/api/interceptors/guards.ts`), and gRPC retries it once, at the
+   * A member that is cut off refuses the stream (`server/api/interceptors/leader.ts`), and gRPC retries it once, at the
    * next endpoint.
    */
   #open(): void {

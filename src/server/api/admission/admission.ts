@@ -1,7 +1,12 @@
 /**
- * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients
- * (docs/internals/api.md#fair-admission). Every `sampleIntervalMs`, it reports the heaviest clients to the metrics,
- * resets all activity counters and forgets idle clients.
+ * Keeps one client from taking a member from the others (docs/internals/api.md#fair-admission). All client ports share
+ * this state. It has two mechanisms:
+ *
+ * - A `FairQueue` each for writes, renewals and large reads. Only a *window* of their work is in flight. The rest
+ *   waits, and clients take turns.
+ * - A `SharedLimit` each for what clients hold: request bytes, watchers and lock waiters. It refuses heavy clients.
+ *
+ * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, and forgets idle ones.
  */
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
@@ -22,8 +27,9 @@ const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
 /** The minimum is high: renewals have a known cost and must keep their throughput when other work slows the member. */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**
- * TTL queries and some renewals wait for a long command, and can fill that window. The renewals behind them must still
- * reach the leader, or their leases expire (L12). This is half of the queries that the node accepts.
+ * While the node applies a long command, TTL queries and some renewals wait for it, and can fill `renewalWindow`. The
+ * renewals behind them must still reach the leader, or their leases expire (L12). So the window is larger meanwhile: it
+ * holds half of the queries that the node accepts.
  */
 const renewalWindowWhileApplyingUs = (waitingRequestsMax / 2) * renewalCostUs;
 /**
@@ -78,7 +84,8 @@ export class Admission {
 
   /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
   getClient(ctx: CallContext): Client {
-    // Without authentication, clients that share a certificate do not share their limits.
+    // A certificate sets `ctx.caller` even while authentication is disabled. Many clients may then have the same
+    // certificate, and must not share one user's limits, so they count as having no user.
     const isAnonymous = ctx.certificateName !== undefined && !this.#member.state.users.enabled;
     const user = isAnonymous ? '' : (ctx.caller?.user ?? '');
     // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection,
@@ -138,7 +145,7 @@ export class Admission {
     this.#metrics.recordSample(heaviestClients(groups, intervalMs));
     for (const [user, userClients] of this.#clients) {
       for (const [connection, client] of userClients) {
-        // An open stream is a use without a call.
+        // A team's file is in use for as long as it has an open stream, even if it starts no new RPC.
         if (client.streams > 0) this.#member.fileUses.record(user, client.address, this.#member.clock.nowMs());
         if (client.isIdle) userClients.delete(connection);
         else client.resetActivity();

@@ -1,7 +1,12 @@
 /**
- * Bounds the work in flight and shares it fairly (docs/internals/api.md#fair-admission). Tasks beyond that bound (the
- * window) wait in one FIFO queue per connection, and the queues are served by deficit round robin. A connection with
- * little in flight bypasses the window, so it never waits for a heavy one.
+ * Bounds the work in flight and shares it fairly (docs/internals/api.md#fair-admission). A *task* is a request with an
+ * estimated cost in microseconds of CPU time, and a *flow* has the tasks of one connection. A task starts in one of
+ * three ways, and then holds a `Permit` until it ends:
+ *
+ * 1. If its flow has little in flight, it *bypasses* the queue. A light connection thus never waits for a heavy one.
+ * 2. If no task waits and there is room in the *window*, the bound on the total cost in flight, it starts at once.
+ * 3. Otherwise it waits in its flow, which is then *backlogged*. As the window gets room, those flows take turns by
+ *    deficit round robin: each turn gives a flow some credit, and each task that it starts costs credit.
  * Invariants: V3 (every call ends), V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';
@@ -12,10 +17,11 @@ import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
 /** The credit that each `Flow.owner` gets in each pass of the round robin. */
 const quantumUs = 500;
-/** Limits on work bypassing the window. Active connections share the total, and each may always run one small task. */
+/** The flows with work in flight get equal shares of this much work that bypasses the window. */
 const bypassTotalUs = 1_000;
+/** A flow with nothing in flight may always start one task of up to this cost. */
 const smallTaskUs = 100;
-/** Work admitted to the window in one iteration of the event loop. */
+/** The most work that enters the window in one iteration of the event loop. */
 const iterationUsMax = 5_000;
 const stallCheckMs = 500;
 
@@ -33,7 +39,7 @@ export interface FairQueueOptions {
   readonly stallTimeoutMs: number;
   /** Whether the member is applying a long command, which does not count as a stall. */
   readonly isApplying: () => boolean;
-  /** The minimum size of the window meanwhile, for tasks that can overtake those that wait for the command. */
+  /** The minimum size of the window during a long command, so that other tasks can overtake those that wait for it. */
   readonly windowWhileApplyingUs?: number;
 }
 
@@ -46,6 +52,7 @@ export class Flow implements Linked<Flow> {
   readonly waiting = new LinkedQueue<Permit>();
   waitingCount = 0;
   inFlightUs = 0;
+  /** The flow starts tasks while this is positive. A task may cost more than is left, which leaves a debt. */
   creditUs = 0;
   /** The longest wait of a task, for the client metrics. `Client.resetActivity` resets it every few seconds. */
   longestWaitMs = 0;
@@ -91,7 +98,7 @@ export class FairQueue {
   /** Flows with waiting tasks, in the order in which they are served, and their number by owner. */
   readonly #backlogged = new LinkedQueue<Flow>();
   readonly #backloggedByOwner = new Map<object, number>();
-  /** Backlogged flows whose last task in flight has finished since the last dispatch. */
+  /** Backlogged flows whose last task in flight has finished since the last dispatch. They may bypass again. */
   readonly #drained: Flow[] = [];
   /** Flows with work in flight. */
   #activeFlows = 0;
@@ -141,6 +148,7 @@ export class FairQueue {
     }
   }
 
+  /** Whether the flow stays within its share of `bypassTotalUs`. An idle flow is not counted as active yet. */
   #mayBypass({ flow: { inFlightUs }, costUs }: Permit): boolean {
     if (inFlightUs > 0) return (inFlightUs + costUs) * this.#activeFlows <= bypassTotalUs;
     return costUs <= smallTaskUs || costUs * (this.#activeFlows + 1) <= bypassTotalUs;
@@ -182,8 +190,8 @@ export class FairQueue {
     this.#waitingCount++;
     flow.waitingCount++;
     if (flow.waitingCount > 1) return;
-    // A flow that becomes backlogged loses any saved credit but keeps its debt. Without debt, it may start one task at
-    // its first turn.
+    // The flow has just become backlogged. It loses any saved credit, but keeps its debt. Without debt, the credit of 1
+    // lets it start one task at its first turn.
     flow.creditUs = Math.min(flow.creditUs, 0) + 1;
     this.#backlogged.add(flow);
     this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) + 1);
@@ -225,6 +233,7 @@ export class FairQueue {
     }
   }
 
+  /** The first flow starts tasks while it has credit. It then gets its share of new credit, and goes to the end. */
   #fillWindow(nowMs: number): void {
     for (let flow = this.#backlogged.first; flow !== undefined && this.#hasCapacity(); flow = this.#backlogged.first) {
       if (flow.creditUs > 0) {

@@ -30,6 +30,7 @@ export function admitMethod(method: Method, name: string, admission: Admission):
   const { admission: kind } = traitsOf(name);
   switch (method.kind) {
     case 'unary':
+      // A lock call may wait indefinitely. `LockQueues` admits it, under a limit of its own.
       if (kind === 'lock') return method;
       return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[kind]) };
     case 'serverStream':
@@ -82,7 +83,11 @@ function holdRequest(client: Client, ctx: CallContext, bytes: number, isWatch: b
   onCallEnd(ctx, () => client.release(resource, weight));
 }
 
-/** A unary RPC, counted until the method replies even if the caller has left: canceling it does not remove its work. */
+/**
+ * A unary RPC from its arrival to its reply. A write first waits in the fair queue, which calls `start` or `timedOut`.
+ * The method then runs, and calls `done` or `failed`. The request counts against the limit until then, even if the
+ * caller has left, because canceling it does not remove its work.
+ */
 class PendingCall implements Task, Reply {
   readonly #call: Unary;
   readonly #request: Uint8Array;
@@ -102,6 +107,7 @@ class PendingCall implements Task, Reply {
 
   submit(queue: FairQueue, costUs: number): void {
     this.#wasQueued = !queue.submit(this.#client.writes, costUs, this);
+    // The transport slows down a connection with many queued bytes.
     if (this.#wasQueued) this.#ctx.addBacklog?.(this.#request.length);
   }
 

@@ -1,4 +1,11 @@
-/** Decides which requests are administrative acts, and describes their objects. No description has a password. */
+/**
+ * Decides which requests are administrative *acts*, which go into the audit log, and describes their objects. No
+ * description has a password.
+ *
+ * Most methods in `acts` are always one. Deletions, transactions and revokes are not: a holder that releases its lock
+ * sends the same request as an operator who takes it away. Our clients therefore *declare* an act, with the metadata
+ * `administrativeKey`. For other clients, the member judges by whose lease the request ends.
+ */
 import { decodeScheduleValue, parseJobKey } from '../../../client/listing/jobs.ts';
 import { administrativeKey, jobActs } from '../../../proto/administrative.ts';
 import { leaseOfLockKey } from '../../../proto/lock-key.ts';
@@ -106,7 +113,10 @@ function ofRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEn
   return { key: text(key), ...(rangeEnd.length > 0 && { rangeEnd: text(rangeEnd) }) };
 }
 
-/** `client.unlock` and `client.job` write as a holder or a schedule itself would. */
+/**
+ * A txn is an act only if it is declared. Its first operation shows which one: a nested txn for `leasectl del`, a write
+ * of a job's schedule for `client.job`, or else the deletion of a lock's key for `client.unlock`.
+ */
 function describeTxn(request: Uint8Array, ctx: CallContext): Act | undefined {
   if (ctx.metadata.get(administrativeKey) === undefined) return undefined;
   const {
@@ -121,7 +131,7 @@ function describeTxn(request: Uint8Array, ctx: CallContext): Act | undefined {
   return deletion ? { action: 'unlock', object: ofLockKey(text(deletion.key)), hadEffect } : undefined;
 }
 
-/** `leasectl del` deletes a range in nested parts, between the keys of its locks. */
+/** `leasectl del` spares the keys of locks, and deletes the parts between them in nested txns. Logs the whole range. */
 function describeDataDeletion(txn: Message<'TxnRequest'>): Act | undefined {
   const partsOf = ({ success }: Message<'TxnRequest'>): Message<'DeleteRangeRequest'>[] =>
     success.flatMap(({ requestTxn, requestDeleteRange }) =>
@@ -138,6 +148,10 @@ function describeDataDeletion(txn: Message<'TxnRequest'>): Act | undefined {
   return { action: 'del', object, hadEffect: (response) => hasDeleted(wire.TxnResponse.decode(response)) };
 }
 
+/**
+ * The deletion of a range is an act if it is declared, or includes keys of locks. That of one key is an act if it is
+ * declared and removes a job's schedule or a lock, or if it removes the lock of another user.
+ */
 function describeDeletion(request: Uint8Array, ctx: CallContext, member: Member): Act | undefined {
   const isDeclared = ctx.metadata.get(administrativeKey) !== undefined;
   const range = wire.DeleteRangeRequest.decode(request);
@@ -180,17 +194,18 @@ function ofLockKey(key: string): LogFields {
 }
 
 /**
- * The library declares it when it revokes another's lease. For other clients, a lease with keys counts as another's
- * unless the same connection granted or renewed it last.
+ * A revoke is an act if it ends the lease of another client. Our library declares that, and the ID shows whether a
+ * lease is another team's. For other clients this is a guess: a lease with keys counts as another's unless the same
+ * connection granted or renewed it last.
  */
 function describeRevoke(request: Uint8Array, ctx: CallContext, { state, leaseCallers }: Member): Act | undefined {
   const lease = toBigInt(wire.LeaseRevokeRequest.decode(request).ID);
-  const isKnown = ctx.metadata.get(administrativeKey) !== undefined || isOfOtherTeam(lease, ctx);
-  if (!isKnown && ctx.metadata.get('user-agent')?.startsWith(libraryUserAgent) === true) return undefined;
+  const isOthers = ctx.metadata.get(administrativeKey) !== undefined || isOfOtherTeam(lease, ctx);
+  if (!isOthers && ctx.metadata.get('user-agent')?.startsWith(libraryUserAgent) === true) return undefined;
   const [newest] = state.lessor.newestKeysOf(lease, 1);
   const mayBeOthers = newest !== undefined && leaseCallers.getLastRenewal(lease)?.caller.address !== ctx.peer;
   const key = newest && Buffer.from(newest.key, 'latin1').toString();
-  return isKnown || mayBeOthers ? { action: 'lease revoke', object: { lease, key } } : undefined;
+  return isOthers || mayBeOthers ? { action: 'lease revoke', object: { lease, key } } : undefined;
 }
 
 function isOfOtherTeam(lease: bigint, { caller }: CallContext): boolean {
@@ -198,7 +213,10 @@ function isOfOtherTeam(lease: bigint, { caller }: CallContext): boolean {
   return caller !== undefined && team !== undefined && team !== parseTeamUser(caller.user)?.number;
 }
 
-/** Only a member through which the lease was granted or renewed knows its user. A team's files count as one user. */
+/**
+ * Only a member through which the lease was granted or renewed knows its user. A team has one user for each of its
+ * files, and these count as the same, so a team's lease is left to `isOfOtherTeam`.
+ */
 function isOfOtherUser(lease: bigint, { caller }: CallContext, { leaseCallers }: Member): boolean {
   const holder = leaseCallers.getLastRenewal(lease)?.caller.user;
   return teamOfLease(lease) === undefined && caller !== undefined && Boolean(holder) && holder !== caller.user;

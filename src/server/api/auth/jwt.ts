@@ -91,7 +91,9 @@ export class Jwt {
     const nowMs = this.#nowMs();
     if (nowMs < claims.fromMs || nowMs >= claims.toMs) return undefined;
     const { username: name, revision, since, by } = claims;
+    // This cluster has issued the token. The authorizer rejects it later if `since` shows an old password.
     if (by === this.#fingerprint(users.settings.tokenKey)) return { user: name, since };
+    // Another issuer's token does not tell which password it is for, so any later auth change invalidates it.
     const user = users.user(name);
     if (user === undefined) return 'permissionDenied';
     return revision < users.settings.revision ? undefined : { user: name, since: user.since };

@@ -1,4 +1,12 @@
-/** Identifies callers and issues tokens; shared by all client ports of a member. */
+/**
+ * Identifies callers and issues tokens; shared by all client ports of a member. An RPC names its user by a token from a
+ * login or, without one, by its client certificate. Tokens are JWTs if --auth-token says so (jwt.ts), and otherwise
+ * *simple tokens*, which expire one TTL after their last use (tokens.ts).
+ *
+ * No token is stored in the log. Members therefore tell each other which tokens are in use and which are signed out. A
+ * `Caller` has the user and `since`, the auth revision at which its password was set, so that a new password ends older
+ * tokens.
+ */
 import { hash as digest, randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../../base/bytes.ts';
 import { authChange } from '../../../core/store/commands/auth-change.ts';
@@ -53,7 +61,8 @@ export class Logins {
     this.#member = member;
     this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs, nowMs, issuers);
     this.#jwt = tokenKeys === undefined ? undefined : new Jwt(tokenKeys);
-    // A member that learns of it late may have restarted the token's TTL meanwhile.
+    // A member that learns of a sign-out late may have restarted the token's TTL meanwhile. So a sign-out is remembered
+    // for two TTLs.
     this.#signedOut = new TokenActivity(2 * Math.max(tokenTtlMs, tokenKeys?.ttlMs ?? 0), nowMs ?? (() => Date.now()));
     this.syncIntervalMs = Math.min(tokenTtlMs / 4, 60_000);
     this.passwords = new Passwords(bcryptCost);
@@ -70,8 +79,9 @@ export class Logins {
   }
 
   /**
-   * The caller of an RPC that begins while authentication is disabled. It follows the user of that name, so that the
-   * RPC continues if the user is added and authentication is enabled meanwhile.
+   * Returns the caller of an RPC with a certificate that begins while authentication is disabled. An operator may add a
+   * user of that name and enable authentication while the RPC is open. The RPC must then continue, so the caller's
+   * `since` is a getter that always has that user's current value.
    */
   certificateCaller(name: string): Caller {
     return this.#certificateCallers.get(name) ?? this.#cacheCertificateCaller(name);
@@ -91,9 +101,9 @@ export class Logins {
   }
 
   /**
-   * Returns the address of a call without a token or a user's certificate, which authentication would refuse.
-   * Undefined if a login was attempted from that address: while authentication is disabled, logins fail, so even
-   * clients with a password send no token.
+   * A metric shows operators which clients would be refused if they enabled authentication. Returns the address of such
+   * a call, which has neither a token nor a user's certificate. An address that has attempted a login does not count:
+   * while authentication is disabled, logins fail, so even clients with a password send no token.
    */
   anonymousAddress(ctx: CallContext): string | undefined {
     const isUser =
@@ -171,6 +181,7 @@ export class Logins {
     await this.#member.barrier(ctx);
   }
 
+  /** Checks a password against the latest state, and resolves with a new token. */
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
     const address = clientHost(ctx);
     if (this.#loginAddresses.size < loginAddressesMax) this.#loginAddresses.add(address);
@@ -209,7 +220,10 @@ async function barrierThroughElection(member: Member, ctx: CallContext): Promise
   }
 }
 
-/** Different texts decode to the same token, so this hashes only what its signature covers. */
+/**
+ * Base64 has several spellings of the same bytes, so a signed-out token could return in another one. The ID therefore
+ * hashes the decoded bytes or, for a JWT, the text that its signature covers.
+ */
 function signedOutId(token: string): string {
   const signed = isJwt(token) ? token.slice(0, token.lastIndexOf('.')) : Buffer.from(token, 'base64url');
   return digest('sha256', signed, 'buffer').toString('latin1', 0, tokenIdBytes);

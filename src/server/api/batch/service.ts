@@ -1,6 +1,9 @@
 /**
  * `leasehold.v1.Batch`, which carries many small calls in one RPC (docs/internals/client.md#calls). Each call passes
  * through all interceptors by itself, so the batch needs no authentication and decides nothing.
+ *
+ * The RPC is a stream. A client sends one batch, gets the result of each call as it finishes, and may then send the
+ * next batch. `CallSlots` bounds the calls that one connection has in progress.
  * Invariants: V6 (pending work is bounded).
  */
 import { batchBytesMax, batchCallsMax } from '../../../proto/batch-limits.ts';
@@ -80,11 +83,14 @@ class BatchRunner implements Sink {
     // GOAWAY stops only new RPCs, so batches still arrive at a member that is stopping.
     const { isStopping } = api.member;
     if (isStopping || !client.tryReserve('request_bytes', weight)) {
-      // Each call is refused, because a client must assume that the calls of a failed batch were applied.
+      // If the whole RPC failed, the client would have to assume that its calls were applied. So each call is refused
+      // by itself, which tells the client that it may repeat it.
       const refusal = isStopping ? 'noLeader' : 'tooManyRequests';
       for (const { call } of this.#createCalls(request, arrivedMs)) call.failed(rpcError(refusal));
       return;
     }
+    // The batch is not decoded yet, so it takes the slots of a full one. Each call returns its slot when it ends, and
+    // the unused slots are returned once the calls have started.
     const release = await slots.take(this.#ctx);
     let unusedSlots = batchCallsMax;
     const start = (): void => {
@@ -127,7 +133,10 @@ class BatchRunner implements Sink {
   }
 }
 
-/** Calls `onReply` when the method has finished, perhaps after the client has left, and a large result is sent. */
+/**
+ * Runs one call, and calls `onReply` when it no longer needs its slot. That is when the method has finished, even if
+ * the client has left earlier. A large response is sent in chunks, and keeps the slot until the call ends.
+ */
 function runCall(table: ServiceTable, message: Message<'BatchedCall'>, call: BatchedCall, onReply: () => void): void {
   const reply: Reply = {
     done(response) {

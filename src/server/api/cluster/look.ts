@@ -2,6 +2,9 @@
  * leasehold.v1.Cluster/Look: returns a status report from every member. The serving member collects the reports from
  * its peers and caches them for about a second, so that the cost does not grow with the number of clients.
  * proto/leasehold/v1/cluster.proto documents the fields.
+ *
+ * Members also use these reports to tell each other things that are not in the log. `collectReports` removes those
+ * fields, and `lookService` removes the ones that only root may see.
  */
 import { emptyBytes, toBytes } from '../../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../../base/limits.ts';
@@ -19,6 +22,7 @@ import { toInt64 } from '../wire/int64.ts';
 import { type Message, wire } from '../wire/messages.ts';
 
 const cacheTtlMs = 900;
+/** The response lists up to this many key ranges that the caller may read. */
 const readableMax = 1_000;
 /** Maximum number of leases that Lease/Soonest returns. */
 export const soonestMax = 100;
@@ -46,7 +50,7 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
         cached = collectReports(member, metrics);
       }
       const members = await cached;
-      // Log lines and the heaviest clients name addresses and users.
+      // These fields name other clients' addresses and users, so only root gets them.
       const { authorizer } = member.state;
       const isRoot = authorizer.checkRoot(ctx.caller) === undefined;
       const hidden = {
@@ -73,9 +77,9 @@ function describeRecovery({ state, recoveryWait }: Member): Sparse<Message<'Look
 }
 
 /**
- * Encodes this member's report for a peer. It has fields that clients do not get: `soonest`, the ids of the leases
- * that expire next; `revisionAges`; and `tokens`, which says when auth tokens were last used or signed out
- * (server/api/auth/token-activity.ts).
+ * Encodes this member's report for a peer. It has fields that clients do not get: `soonest`, the ids of the leases that
+ * expire next; `revisionAges`, from which `HoldTimer` tells how long a lock has been held; and `tokens`, which says
+ * when auth tokens were last used or signed out (auth/token-activity.ts).
  */
 export async function encodeLocalReport(
   member: Member,

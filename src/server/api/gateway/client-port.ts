@@ -1,4 +1,8 @@
-/** Assembles the client port: the gRPC server, the HTTP endpoints, and one listener in front of both. */
+/**
+ * Assembles the client port. One `ClientListener` accepts connections, and passes each to the server for its protocol.
+ * The HTTP/2 server has gRPC, and gives other requests to the same `HttpHandler` as the HTTP/1.1 server. That handler
+ * serves health checks, metrics, the console and the JSON gateway, which calls the same methods as gRPC.
+ */
 import { TLSSocket } from 'node:tls';
 import {
   receiveSlackBytes,
@@ -13,8 +17,7 @@ import { GrpcServer, type GrpcServerOptions, type Keepalive } from '../../../tra
 import { metricsConnectionLimit } from '../../../transport/socket/open-files.ts';
 import type { Logger } from '../../log/logger.ts';
 import { Logins } from '../auth/logins.ts';
-import { delayPreface } from '../interceptors/catch-up.ts';
-import { forwardsRenewals } from '../interceptors/guards.ts';
+import { delayPreface, forwardsRenewals } from '../interceptors/catch-up.ts';
 import type { Member } from '../member.ts';
 import { createServices, type ServicesOptions } from '../services.ts';
 import { transportErrors } from '../wire/errors.ts';
@@ -47,7 +50,7 @@ export interface ClientPortOptions extends ServicesOptions {
   /** Whether to serve the web console, which needs the gateway; true by default. */
   readonly console?: boolean;
   /** --host-whitelist, --cors and --same-origin-only. */
-  readonly guard?: HttpAccessRules;
+  readonly accessRules?: HttpAccessRules;
   /** Whether the common name of a client certificate authenticates a user. */
   readonly certificatesNameUsers?: boolean;
 }
@@ -69,14 +72,14 @@ export function createClientListener(options: ClientPortOptions): ClientListener
 }
 
 export function createProtocolServers(options: ClientPortOptions): ListenerOptions['servers'] {
-  const { member, metrics, onBug, guard, gateway = true, logins = new Logins(member) } = options;
+  const { member, metrics, onBug, accessRules, gateway = true, logins = new Logins(member) } = options;
   const table = createServices(member, { ...options, logins });
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
   const streamBufferBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
   const limits = { messageBytesMax, streamBufferBytesMax };
   const api = gateway ? new JsonApi({ table, metrics, onBug, scheduler: member.scheduler, ...limits }) : undefined;
   const hasConsole = gateway && options.console !== false;
-  const handler = createHttpHandler({ member, metrics, onBug, logins, guard, api, hasConsole });
+  const handler = createHttpHandler({ member, metrics, onBug, logins, accessRules, api, hasConsole });
   if (options.only === 'http') return createHttpServers(handler, options);
   const grpc = {
     ...http2Options(options),
@@ -93,7 +96,10 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   };
 }
 
-/** Whether a client is better served by another member. `guardCatchUp` adds the requests that it refuses. */
+/**
+ * Whether clients are better served by another member, so that their connections are shut down. A member that is
+ * catching up is not included: `checkCatchUp` shuts down only the connections on which it refuses a request.
+ */
 function isUnavailable(member: Member): boolean {
   if (member.catchUp.phase === 'outOfSpace' && !forwardsRenewals(member)) return true;
   return member.isCutOff || member.suspendReason !== undefined || member.isLearner;
@@ -133,11 +139,12 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
 
 /** A listener for --listen-metrics-urls. It serves health and metrics, but gives no access to keys and leases. */
 export function createMetricsListener(
-  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins' | 'guard'>,
+  options: Pick<ClientPortOptions, 'member' | 'metrics' | 'onBug' | 'accept' | 'http' | 'logins' | 'accessRules'>,
 ): ClientListener {
-  const { member, metrics, onBug, guard, logins = new Logins(member) } = options;
-  const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins, guard }), options);
-  // With a limit of its own, a client that leaks connections does not fail the probes from its address.
+  const { member, metrics, onBug, accessRules, logins = new Logins(member) } = options;
+  const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins, accessRules }), options);
+  // This listener has its own limit on connections. Otherwise a client that leaks connections to the client port would
+  // make the health checks from its address fail.
   return new ClientListener({
     onRejected: countRejections(options),
     connectionsMax: metricsConnectionLimit(),

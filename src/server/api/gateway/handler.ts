@@ -31,7 +31,7 @@ export interface GatewayOptions extends Pick<Api, 'member' | 'metrics' | 'onBug'
   /** Undefined if the JSON gateway is disabled. */
   readonly api?: JsonApi | undefined;
   readonly hasConsole?: boolean;
-  readonly guard?: HttpAccessRules | undefined;
+  readonly accessRules?: HttpAccessRules | undefined;
 }
 
 const neverAborted = new AbortController().signal;
@@ -40,9 +40,9 @@ const jsonType = 'application/json';
 
 /** One handler serves HTTP/1.1 and HTTP/2, so they share routes, restrictions and limit on buffered request bodies. */
 export function createHttpHandler(options: GatewayOptions): HttpHandler {
-  const { onBug, guard } = options;
+  const { onBug, accessRules } = options;
   return (request, response, connections) => {
-    if (guard !== undefined && !checkAccess(guard, request, response)) return;
+    if (accessRules !== undefined && !checkAccess(accessRules, request, response)) return;
     handleRequest(request, response, connections, options).catch((error: unknown) => {
       onBug(error);
       response.destroy();
@@ -58,6 +58,7 @@ async function handleRequest(
 ): Promise<void> {
   const { api } = options;
   const url = parseUrl(request);
+  // An object is a method of the JSON gateway, and a string names one of its error pages. Other paths have neither.
   const route = url === undefined ? undefined : api?.find(decodePath(url), request.method);
   if (api !== undefined && typeof route === 'object' && request.method !== 'OPTIONS') {
     api.serve(route, request, response, connections, usableCertificate(request, options));
@@ -71,8 +72,8 @@ async function handleRequest(
     return;
   }
   const page = typeof route === 'string' ? apiPages[route] : await renderPage(request, url, options);
+  // Unsent responses are limited. Only a faulty client requests megabytes of pages without reading them.
   if (!connections.tryReserve(request, page.body.length)) {
-    // Only a faulty client requests megabytes of pages without reading them.
     connections.abort(request);
     return;
   }
@@ -87,9 +88,12 @@ async function handleRequest(
   response.end(request.method === 'HEAD' ? undefined : page.body);
 }
 
-/** A certificate that names no user does not count, so that the client is asked for a password instead. */
-function usableCertificate(request: HttpRequest, { guard, member }: GatewayOptions): string | undefined {
-  const name = guard && certificateName(guard, request);
+/**
+ * Returns the name in the client's certificate. A name that is no user's is ignored, so that the client is asked for a
+ * password instead. A team's name is kept even then, so that the client learns that its file was withdrawn.
+ */
+function usableCertificate(request: HttpRequest, { accessRules, member }: GatewayOptions): string | undefined {
+  const name = accessRules && certificateName(accessRules, request);
   const { users } = member.state;
   const isUnknown = name !== undefined && users.enabled && users.user(name) === undefined;
   return isUnknown && parseTeamUser(name) === undefined ? undefined : name;
@@ -162,7 +166,7 @@ function debugVarsPage(member: Member): Page {
   return jsonPage({ file_descriptor_limit: openFilesMax(), 'raft.status': status });
 }
 
-/** By encoding and scraper. */
+/** The pages that are being rendered, by encoding and by scraper. A scraper sees only the names that it may read. */
 const metricsOfThisTick = new Map<Metrics, Map<string, Promise<Page>>>();
 
 /**

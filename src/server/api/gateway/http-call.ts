@@ -1,6 +1,13 @@
 /**
- * Adapts an HTTP request and response to the call interfaces of the services. When the call completes, fails, times out
- * or loses its client, its signal aborts once and nothing more is written.
+ * One call of the JSON gateway. To the method, it is the `CallContext` and the `Outgoing` stream that gRPC would
+ * provide. It converts the method's protobuf messages to JSON, in one of two forms:
+ *
+ * - A unary call gets one JSON value (`respond`), or an error with an HTTP status (`reject`).
+ * - A stream gets one line `{"result":…}` for each message (`write`), and ends with `end` or an error line (`fail`).
+ *
+ * A large message is converted and sent in parts. All output counts against the *send budget*, the limit on a
+ * connection's unsent bytes. When the call completes, fails, times out or loses its client, its signal aborts once and
+ * nothing more is written.
  */
 
 import type { OutgoingHttpHeaders } from 'node:http';
@@ -55,7 +62,9 @@ export class HttpCall implements CallContext, Outgoing {
   readonly #scheduler: Scheduler;
   readonly #bufferBytesMax: number;
   #timer: NodeJS.Timeout | undefined;
+  /** Bytes that were written, but not sent yet. */
   #pendingBytes = 0;
+  /** The callers of `whenWritable` continue when `#pendingBytes` has fallen to this. */
   #drainThreshold = 0;
   readonly #waiters: (() => void)[] = [];
   #hasEnded = false;
@@ -109,6 +118,7 @@ export class HttpCall implements CallContext, Outgoing {
     return this.#hasEnded;
   }
 
+  /** Called with a positive size when the request begins to wait for admission, and with a negative one afterwards. */
   addBacklog(bytes: number): void {
     this.upload.setQueued(bytes > 0);
   }
@@ -157,7 +167,8 @@ export class HttpCall implements CallContext, Outgoing {
       if (this.#hasEnded) return;
       if (next.done === true) break;
       const part = next.value;
-      // Parts are sent even beyond the send budget, or the response might never finish.
+      // A part is sent even beyond the send budget, or the response might never finish. The next part then waits until
+      // everything has been sent.
       const withinBudget = this.connections.tryReserve(this.request, part.length);
       if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
     }
@@ -185,6 +196,7 @@ export class HttpCall implements CallContext, Outgoing {
     return this.#push(`{"result":${json}}\n`);
   }
 
+  /** Writes text of a stream or of a large response. Returns false if the writer should wait for `whenWritable`. */
   #push(text: string): boolean {
     const bytes = Buffer.from(text);
     this.#pendingBytes += bytes.length;
@@ -196,8 +208,9 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   /**
-   * Some clients parse each HTTP chunk as one JSON value. Node 26 merges the writes of one tick into one chunk, unless
-   * the socket is already corked. The chunks of one tick still share a system call.
+   * Some clients parse each HTTP chunk as one JSON value, so two values must not share a chunk. Node 26 merges the
+   * writes of one tick into one chunk, unless the socket is already corked. So this corks it for the tick, which also
+   * lets the chunks share a system call.
    */
   #writeChunk(chunk: Buffer | string, written?: () => void): void {
     const { socket } = this.#response;

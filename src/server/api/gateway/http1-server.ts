@@ -1,7 +1,9 @@
 /**
- * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the send budget. A client must send a
- * request within a time limit after it connects, and again after each response. With pipelining, several requests may
- * be open at once.
+ * Serves HTTP/1.1 with Node's HTTP server, and implements `HttpConnections` (exchange.ts) for it: the timeouts, and the
+ * limits on unsent responses and on large request bodies. With pipelining, several requests may be open at once.
+ *
+ * A connection has one deadline, which depends on its state: `idleMs` without a request, `requestMs` while the client
+ * sends a request or reads a response, and none while it waits for the server.
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -28,6 +30,7 @@ interface ConnectionState {
   readonly open: Set<ServerResponse>;
   /** Requests whose RPC is running, or whose body waits for a reservation. */
   readonly waiting: Set<HttpRequest>;
+  /** From `onClientEnd` and `onConnectionClose`. */
   readonly endCallbacks: Map<HttpRequest, () => void>;
   readonly closeCallbacks: Map<HttpRequest, () => void>;
 }
@@ -150,7 +153,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   /** Nothing to close, as the server never listens. */
   close(): void {}
 
-  /** There is no deadline while an RPC runs, only before and after it. */
+  /** Restarts the deadline for the connection's state. A half-closed connection keeps the one that it got then. */
   #updateDeadline({ connection, open, waiting, halfClosed, onTimeout }: ConnectionState): void {
     if (halfClosed) return;
     connection.onTimeout(onTimeout);
@@ -158,10 +161,13 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     else connection.setTimeout(open.size > 0 ? this.#timeouts.requestMs : this.#timeouts.idleMs);
   }
 
-  /** During a response, the client times out only if it reads nothing, which the socket's own timeout detects. */
+  /**
+   * Closes the connection, unless a complete response is still being sent. A client may need long to read that, so the
+   * deadline is replaced by the socket's own timeout, which fires only if the client reads nothing.
+   */
   #onTimeout({ connection, open }: ConnectionState): void {
     const { socket } = connection;
-    // Only the first response is being sent, so finished ones behind it are irrelevant.
+    // With pipelining, only the first response is being sent, so complete ones behind it do not count.
     const [first] = open;
     if (first?.writableEnded !== true) {
       socket.destroy();

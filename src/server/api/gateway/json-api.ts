@@ -2,6 +2,7 @@
  * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares
  * this path in `proto/`. The body must arrive before the HTTP request timeout, which is suspended while the method
  * runs. Error texts match etcd's and gRPC's.
+ * `call.upload` reserves memory for a large body, and pauses reading until it has it (body-upload.ts).
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -36,6 +37,9 @@ export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
   readonly streamBufferBytesMax: number;
 }
 
+/**
+ * A method other than POST gets etcd's error under /v3/ (`notAllowed`), and HTTP's status 405 under /v1/ (`postOnly`).
+ */
 export type RouteMatch = Route | 'notFound' | 'notAllowed' | 'postOnly';
 
 const tooLargeText = 'grpc: received message larger than max';

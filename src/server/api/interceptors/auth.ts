@@ -2,6 +2,9 @@
  * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's
  * `AccessLevel`. Key permissions are checked where the keys are read or written. Errors have the form that etcd gives
  * them for each service, because clients log in again only when they recognize that form.
+ *
+ * A *team* has client files of its own, each with a certificate that names one user (src/proto/team.ts). Deleting that
+ * user *withdraws* the file, whose calls then get an error that says so.
  * Invariants: A1 (roles limit access).
  */
 import { parseTeamUser, sharedUser } from '../../../proto/team.ts';
@@ -23,13 +26,13 @@ import type { Api, Interceptor } from '../method.ts';
 import { type AccessLevel, traitsOf } from '../rpc-traits.ts';
 import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { withGuard } from './guards.ts';
+import { withCheck } from './check.ts';
 
 type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied' | 'teamWithdrawn' | 'sharedWithdrawn';
 /** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
 type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
-interface MethodGuard extends Api {
+interface MethodAuth extends Api {
   readonly name: string;
   readonly level: AccessLevel;
   readonly logins: Logins;
@@ -44,26 +47,26 @@ const metricReasons = {
 } as const;
 
 /** Adds authentication to every method that requires it. */
-export function guardAuth(api: Api, logins: Logins): Interceptor {
+export function checkAuth(api: Api, logins: Logins): Interceptor {
   return (method, name) => {
     const level = traitsOf(name).access;
     if (level === 'none') return method;
-    const guard = { name, level, logins, ...api };
-    if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
-    if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
+    const auth = { name, level, logins, ...api };
+    if (method.kind === 'unary') return { kind: 'unary', call: checkUnary(method.call, auth) };
+    if (method.kind === 'bidi') return { kind: 'bidi', call: checkBidi(method.call, auth) };
     const check = (ctx: CallContext): RpcError | undefined => {
-      const error = authenticateCall(guard, ctx);
+      const error = authenticateCall(auth, ctx);
       return error && rpcError(error);
     };
-    return withGuard(method, { check });
+    return withCheck(method, check);
   };
 }
 
-function guardUnary(call: Unary, guard: MethodGuard): Unary {
-  const { name, member, logins } = guard;
+function checkUnary(call: Unary, auth: MethodAuth): Unary {
+  const { name, member, logins } = auth;
   const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
   const checked: Unary = (request, ctx, reply) => {
-    const error = authenticateCall(guard, ctx);
+    const error = authenticateCall(auth, ctx);
     if (error === undefined) call(request, ctx, reply);
     else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
@@ -73,30 +76,31 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
         reply,
         member.barrier(ctx).then(() => callUnary(checked, request, ctx)),
       ),
-    guard.admission,
+    auth.admission,
   );
   return (request, ctx, reply) => {
-    // Another member may have issued the token for a password that this one has not applied yet. A read barrier catches
-    // up first.
+    // Another member may have issued the token for a new password that this one has not applied yet. The token must not
+    // be rejected for that, so this member first catches up through a read barrier.
     const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
     if (mustWait) afterBarrier(request, ctx, reply);
     else checked(request, ctx, reply);
   };
 }
 
-function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
-  const { name, logins, metrics, audit } = guard;
+function checkBidi(call: BidiStream, auth: MethodAuth): BidiStream {
+  const { name, logins, metrics, audit } = auth;
   return (incoming, outgoing, ctx) => {
-    const error = authenticateCall(guard, ctx);
+    const error = authenticateCall(auth, ctx);
     if (error === undefined) {
-      // A lock's holder may send nothing but renewals, on a stream that stays open.
+      // A lock's holder may send nothing but renewals, on a stream that stays open. So each request on a stream counts
+      // as a use: it restarts the TTL of the token or, without credentials, is counted as anonymous.
       const isAnonymous = logins.anonymousAddress(ctx) !== undefined;
-      const action = isAnonymous ? (): void => countIfAnonymous(guard, ctx) : logins.tokenRefresher(ctx);
+      const action = isAnonymous ? (): void => countIfAnonymous(auth, ctx) : logins.tokenRefresher(ctx);
       call(action === undefined ? incoming : beforeEachRequest(incoming, action), outgoing, ctx);
     } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
       metrics.access.rejected(metricReasons[error]);
       audit.refusal(name, metricReasons[error], ctx);
-      rejectWatchers(guard, error, incoming, outgoing);
+      rejectWatchers(auth, error, incoming, outgoing);
     } else outgoing.fail(rpcError(error));
   };
 }
@@ -110,6 +114,8 @@ function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
   const message = (bytes: Uint8Array): void => {
     if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
+      // If authentication has been disabled since, a new stream would be accepted, so the client is made to open one. A
+      // team's certificate is refused then too.
       if (api.member.state.authorizer.enabled || error === 'teamWithdrawn') {
         outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
       } else {
@@ -137,18 +143,18 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
   };
 }
 
-function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
-  const { name, level, member, logins, metrics } = guard;
+function authenticateCall(auth: MethodAuth, ctx: CallContext): AuthFailure | undefined {
+  const { name, level, member, logins, metrics } = auth;
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
   // reports that condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
-  countIfAnonymous(guard, ctx);
+  countIfAnonymous(auth, ctx);
   const { certificateName } = ctx;
   if (certificateName !== undefined && !member.state.users.enabled) metrics.access.recordCertificate(certificateName);
   return authenticate(member, logins, ctx, level);
 }
 
-function countIfAnonymous({ logins, metrics }: MethodGuard, ctx: CallContext): void {
+function countIfAnonymous({ logins, metrics }: MethodAuth, ctx: CallContext): void {
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.access.countAnonymous(address);
 }
@@ -164,11 +170,13 @@ export function authenticate(
   const { certificateName } = ctx;
   if (!authorizer.enabled) {
     if (certificateName === undefined) return undefined;
-    // Nothing would keep a team to its namespace, or tell that its file was withdrawn.
+    // Without authentication, nothing would keep a team to its namespace, or tell that its file was withdrawn. So a
+    // team's certificate is refused.
     if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
     ctx.caller = logins.certificateCaller(certificateName);
     return undefined;
   }
+  // Old data, such as a copied directory, may still have the user of a withdrawn file.
   if (certificateName !== undefined && member.options.withdrawnUsers?.has(certificateName)) return 'teamWithdrawn';
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);

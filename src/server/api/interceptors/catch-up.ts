@@ -3,6 +3,7 @@
  * (docs/internals/api.md#catching-up). New gRPC connections become ready late, so that load balancers choose other
  * members. An RPC that arrives anyway is refused in a way that its client retries, and its connection is shut down, so
  * that the retry goes elsewhere.
+ * While the member does not know yet how far behind it is, RPCs are *held* instead: they wait here.
  * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
  * granted).
  */
@@ -18,12 +19,13 @@ import type { Api, Interceptor } from '../method.ts';
 import { traitsOf } from '../rpc-traits.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { clientVersionKey, forwardsRenewals } from './guards.ts';
+import { clientVersionKey } from './clients.ts';
 
 /**
- * Returns undefined if a new HTTP/2 connection may be accepted at once. Otherwise the promise resolves when the member
- * serves again, or after a delay, so that operators can still query it. The delay is short at first, because the
- * member's own holders may reach it again through one address, and their leases are about to expire.
+ * gRPC clients use a connection only once the server has sent its HTTP/2 preface. Returns undefined if that may be sent
+ * at once. Otherwise the promise resolves when the member serves again, or after a delay, so that operators can still
+ * query it. The delay is short at first: behind a load balancer, the holders that this member has sent away may reach
+ * it again, and their leases are about to expire.
  */
 export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
   if (!catchUp.isInProgress) return undefined;
@@ -53,18 +55,19 @@ interface HeldCall {
 }
 
 /** It must run before authentication, because the users in a state that is behind are out of date too. */
-export function guardCatchUp(api: Api): Interceptor {
+export function checkCatchUp(api: Api): Interceptor {
   const { member } = api;
   const held = new HeldCalls(api);
   return (method, name) => {
     if (traitsOf(name).catchUp === 'served') return method;
     const isKeepAlive = name.endsWith('KeepAlive') || name === renewLockMethod;
+    /** Whether the RPC may run now, although the member may be behind. `request` is given only for unary RPCs. */
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
       // The leader responds to renewals, and they have no time to wait.
       if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
       if (name === txnMethod) return forwardsRelease(member, ctx, request as Uint8Array);
-      // A state that has stopped advancing would replace good backups.
+      // A member that is out of space may have stopped applying the log. Its snapshots would replace good backups.
       if (name === snapshotMethod) return member.catchUp.phase !== 'outOfSpace';
       return name === memberListMethod && request !== undefined && !wire.MemberListRequest.decode(request).linearizable;
     };
@@ -101,12 +104,23 @@ export function guardCatchUp(api: Api): Interceptor {
 }
 
 /**
- * Renewals keep a lock's key alive, so its deletion must reach the leader too, even if this member does not get to
- * apply it and respond. Like any write, it is authorized when it is applied, by the users of that time (A1). clientv3
- * would not repeat it after a timeout, so that client is sent to another member instead.
+ * Whether to pass on a txn that releases a lock, although other requests are refused. This member may still forward the
+ * renewals that keep the lock's key alive, so it must forward the deletion too, or an unused lock would stay held
+ * (V14). The deletion takes effect even if this member does not get to apply it and respond. Like any write, it is
+ * authorized when it is applied, so this member's outdated users do no harm (A1). Go's clientv3 would not repeat it
+ * after a timeout, so that client is sent to another member instead.
  */
 function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array): boolean {
   return catchUp.refusal !== undefined && !isClientv3(ctx) && isReleaseRequest(txn);
+}
+
+/**
+ * Whether a member that has not caught up still serves renewals. One that is out of space may stop applying the log,
+ * and so miss that a user was deleted (A1). It therefore serves them only while authentication is disabled. If that has
+ * been enabled without its knowledge, the leader ignores its renewals.
+ */
+export function forwardsRenewals({ catchUp, state }: Member): boolean {
+  return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);
 }
 
 function isClientv3(ctx: CallContext): boolean {
@@ -116,7 +130,7 @@ function isClientv3(ctx: CallContext): boolean {
 /** Holds RPCs while the phase is `checking`. The next phase decides whether they run or are refused. */
 class HeldCalls {
   readonly #api: Api;
-  /** The arrival time of each call. */
+  /** The held calls, each with its arrival time. */
   readonly #calls = new Map<HeldCall, number>();
   #bytes = 0;
 

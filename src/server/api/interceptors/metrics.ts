@@ -27,7 +27,7 @@ import type { Api } from '../method.ts';
 import { declaredMethods } from '../wire/codec.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { errorText, toRpcError } from '../wire/errors.ts';
-import { clientVersionKey } from './guards.ts';
+import { clientVersionKey } from './clients.ts';
 
 /** Maps the texts of auth errors to metric labels. */
 const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([

@@ -55,11 +55,13 @@ interface ParsedTxn {
   readonly txn: Txn;
   readonly readOnly: boolean;
   readonly serializable: boolean;
+  /** leasehold's extension, with which a read-only txn also returns the members' clocks. */
   readonly withClocks: boolean;
 }
 
 export function kvService(api: Api): ServiceMethods {
   const { member, headers } = api;
+  /** Encodes a result. A large one is only measured here, in steps, and encoded while it is sent. */
   const respond = (
     { result, revision }: ResultAtRevision<TxnOpResult>,
     ctx: CallContext,
@@ -75,10 +77,11 @@ export function kvService(api: Api): ServiceMethods {
     requestBytes: number,
   ): Promise<UnaryResponse> => {
     const written = await write(member, command, command.type, ctx, requestBytes);
-    // A read is rejected if its client has many unread responses, but a command that took effect must get its response.
+    // Encoding stored keys and values takes time, so such a response waits for the scheduler.
     if (mayBeLarge(written.result)) return member.scheduler.run('request', () => respond(written, ctx), ctx.peer);
     return respond(written, ctx);
   };
+  /** Most reads are of one key. They need no steps, and a small value is encoded straight from the store. */
   const readSingleKey = (range: Range, ctx: CallContext): MaybePromise<UnaryResponse> => {
     const { state } = member;
     throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
@@ -90,12 +93,13 @@ export function kvService(api: Api): ServiceMethods {
     const header = headers.field(state.revision).bytes;
     return encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count);
   };
-  /** In a flat txn, the nested txns are still encoded. */
+  /** Validates and converts a txn. `flat` has its top level decoded; any nested txns are decoded here, in steps. */
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
     if (!isSimpleTxn(flat)) return runRequestSteps(member, parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return classifyTxn(toFlatTxn(flat), flat);
   };
+  /** Runs a txn as a read if it changes nothing. Otherwise proposes it, together with the grants of `leases`. */
   const runTxn = async (
     parsed: MaybePromise<ParsedTxn>,
     leases: readonly NewLease[],
@@ -115,6 +119,7 @@ export function kvService(api: Api): ServiceMethods {
         }),
       );
       if (!withClocks) return respond(read, ctx);
+      // The client has asked for the cluster's time. Protobuf fields may have any order, so these follow the header.
       const clocks = wire.TxnResponse.encode({
         clocksMs: member.clocksMs().map(Math.round),
         recoveryRevision: member.state.scalars.get('recoveryRevision'),

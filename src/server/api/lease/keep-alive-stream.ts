@@ -30,7 +30,7 @@ import type { Permit, Task } from '../admission/fair-queue.ts';
 import { SharedPermit } from '../admission/shared-permit.ts';
 import type { CallContext } from '../call-context.ts';
 import type { HeaderField } from '../header.ts';
-import { cutOffError } from '../interceptors/guards.ts';
+import { cutOffError } from '../interceptors/leader.ts';
 import type { Api } from '../method.ts';
 import { rpcError, toAuthError, unavailableError } from '../wire/errors.ts';
 import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';

@@ -1,12 +1,17 @@
 /**
- * Takes one Lock, Campaign or Acquire RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered
- * by create revision. A call joins by creating its key, and holds the lock when that key is first. It uses callbacks
- * because thousands may wait, and a suspended async function costs a kilobyte. After a wait, success is reported only
- * when the key is found to be first after a linearizable read barrier.
+ * Takes one Lock, Campaign or Acquire RPC through the lock's wait queue. As in etcd, the queue consists of the keys
+ * `NAME/LEASE`, ordered by create revision, and the first one holds the lock.
  *
- * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of
- * another (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a
- * failed call is deleted only if the latest write is that call's.
+ * 1. `start` creates the call's key. If it is first, the call succeeds at once.
+ * 2. Otherwise the call is idle until the key before it, or its own, is deleted. It then checks its position again.
+ * 3. This member's state may be stale, so a key that is first is checked once more after a read barrier (F3).
+ *
+ * Calls with the same lease share a key, even on different members. Suppose that a call times out, and the client's
+ * retry gets the lock. The late cleanup of the first call must not delete that key (F10). So the key of a failed call
+ * is deleted only if that call wrote it last (queues.ts), and a call succeeds only if it has written the key last. A
+ * call that finds another's write therefore *rewrites* the key, which keeps its position (docs/decisions/0016).
+ *
+ * The wait uses callbacks, because thousands of calls may wait, and a suspended async function costs a kilobyte.
  * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock), V14
  * (unused locks are granted).
  */
@@ -70,6 +75,7 @@ export class AcquireCall {
   readonly #request: AcquireRequest;
   readonly #ctx: CallContext;
   readonly #result: Waiter<AcquireResult>;
+  /** The call's key, once it has joined the queue. */
   #candidate: Candidate | undefined;
   #joinRevision = 0;
   #writeRevision = 0;
@@ -77,6 +83,7 @@ export class AcquireCall {
   #unsubscribe: (() => void) | undefined;
   #waitTimer: HostTimer | undefined;
   #isWaitOver = false;
+  /** This member no longer follows the log, and would not notice that the key is first. The call then fails. */
   #memberLags = false;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
@@ -134,8 +141,8 @@ export class AcquireCall {
   }
 
   /**
-   * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed
-   * even if its client has gone: the other call may hold the lock, so the key must not be deleted.
+   * Writes a key that another call wrote last, and returns its position. If the key is first, the other call may hold
+   * the lock already. A failure would now delete the key, so this call must then succeed, even if its client has gone.
    */
   async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
     const candidate = this.#candidate as Candidate;
@@ -143,7 +150,8 @@ export class AcquireCall {
     if (!result.succeeded) return 'gone';
     this.#writeRevision = revision;
     if (isFirstAfter(result, candidate.createRevision)) return 'first';
-    // The older keys may be data. If another call has written the key since, this call's cleanup cannot delete it.
+    // An older key under the prefix need not belong to the queue; it may be data. The txn cannot tell, but the state
+    // can. If another call has written the key since, this call's cleanup cannot delete it, so it may safely wait.
     const { state } = this.#member;
     const isFirst = modRevisionOf(state, candidate) === revision && predecessorOf(state, candidate) === undefined;
     return isFirst ? 'first' : 'waiting';
@@ -196,7 +204,8 @@ export class AcquireCall {
     if (position === 'gone') {
       this.#end('gone');
     } else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision) {
-      // The other call may have won already and proclaimed a new value, which must stay.
+      // The key is first, but another call wrote it last. That call may have won an election and proclaimed a new
+      // value, so the rewrite keeps the value.
       this.#rewrite(undefined).then(
         (after) => (after === 'first' ? this.#onAcquired(this.#writeRevision) : this.#scheduleCheck()),
         this.#fail,

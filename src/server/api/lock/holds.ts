@@ -101,7 +101,7 @@ function toHold(state: StoredState, { key, token }: Holder, lifetimes: readonly 
     else if (mode.capacity === capacity) sameMode.push(deleted);
     else earliest = Math.max(earliest, deleted);
   }
-  // It was admitted when fewer than `capacity` older keys of its mode remained.
+  // The lock was handed over to it when fewer than `capacity` older keys of its mode remained.
   if (sameMode.length >= capacity) {
     earliest = Math.max(earliest, Float64Array.from(sameMode).sort().at(-capacity) as number);
   }

@@ -1,8 +1,11 @@
 /**
- * Manages the Lock, Campaign and Acquire RPCs waiting on this member: admission, server-granted leases and cleanup. An
- * RPC that ends before it acquires the lock deletes its key, unless another call has written it since, and revokes any
- * lease that was granted for it. A member that shuts down deletes no keys, so that clients can retry on another member
- * and keep their position.
+ * Manages the Lock, Campaign and Acquire RPCs that wait on this member. `AcquireCall` does the waiting. This file
+ * limits the number of waiters, grants a lease to a caller without one, and cleans up.
+ *
+ * An RPC that ends before it acquires the lock would leave its key in the queue, where it would get the lock unnoticed.
+ * So the key is deleted, unless another call with the same lease has written it since (F10). A lease that was granted
+ * for the RPC is revoked. A member that shuts down deletes no keys, so that clients can retry on another member and
+ * keep their position.
  * Invariants: F10 (cleanup releases no lock).
  */
 
@@ -42,7 +45,10 @@ export interface AdmittedRpc {
   call?: AcquireCall;
 }
 
-/** The RPCs on this member that share one key. The last to end cleans up, so a failure ends no other's wait. */
+/**
+ * The RPCs on this member with the same lock and lease, which share one key. If one that fails deleted the key, it
+ * would end the wait of the others. So only the last one to end cleans up.
+ */
 interface KeyUsage {
   calls: number;
   /** The last write of a call that failed; 0 if there is none, or a call that wrote later has succeeded. */
@@ -111,6 +117,7 @@ export class LockQueues {
     usage.calls++;
     const onEnd = (hasFailed: boolean): void => {
       const { writeRevision } = rpc.call as AcquireCall;
+      // The call that wrote the key last decides: the key is deleted if that call has failed, and stays otherwise.
       if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
       if (--usage.calls > 0) return;
       this.#keyUsage.delete(id);

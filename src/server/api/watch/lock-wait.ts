@@ -8,7 +8,7 @@ import { NO_SLOT } from '../../../base/collections/id-table.ts';
 import type { WatchSpec } from '../../../core/state/watch/watcher.ts';
 import { leaseOfLockKey } from '../../../proto/lock-key.ts';
 import type { CallContext } from '../call-context.ts';
-import { clientVersionKey } from '../interceptors/guards.ts';
+import { clientVersionKey } from '../interceptors/clients.ts';
 import type { Member } from '../member.ts';
 
 export const lockWaitCheckMs = 1_000;

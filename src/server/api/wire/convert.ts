@@ -81,6 +81,8 @@ export function toRange(message: RangeRequest): Range {
     minCreateRevision: toNumber(message.minCreateRevision),
     maxCreateRevision: toNumber(message.maxCreateRevision),
   };
+  // leasehold's extensions, which limit a range to the keys of all locks, or to the queue of one
+  // (proto/etcd/rpc.proto).
   if (message.onlyLockKeys) return { ...range, onlyLockKeys: true };
   return message.lockSuffixLength > 0
     ? { ...range, lockNameLength: range.key.length - message.lockSuffixLength }

@@ -1,6 +1,12 @@
 /**
- * Hand-written codecs for keep-alive messages: etcd's, with one lease each, and leasehold's batches. Non-canonical
- * encodings fall back to protobufjs. A property test compares the two paths.
+ * Hand-written protobuf codecs for the most frequent messages, those of keep-alives. With their field numbers, they
+ * are:
+ *
+ * - etcd's, for one lease: the request has `ID` (1), and the response `header` (1), `ID` (2) and `TTL` (3).
+ * - leasehold's batches: the same fields, but the ids and the TTLs are packed lists.
+ *
+ * An id is passed as two int32 halves, which need no allocation. A request that is encoded in any but the usual way
+ * falls back to protobufjs. A property test compares the two paths.
  */
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import {
@@ -51,6 +57,7 @@ export function readKeepAlive(bytes: Uint8Array, from: number, to: number, sink:
 /** Reads the ids of a leasehold.v1.KeepAliveRequest. False unless they are one packed field of at most `idsMax` ids. */
 export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, sink: LeaseIdSink): boolean {
   if (bytes[0] !== idsTag) return false;
+  // Reads the field's length, a varint: seven bits in each byte, lowest first, and the top bit set if more follow.
   let fieldLength = 0;
   let start = 1;
   for (let byte = 0x80; byte >= 0x80; start++) {
@@ -91,6 +98,7 @@ function readVarints(bytes: Uint8Array, start: number, end: number, count: numbe
       if (offset >= end || shift > 63) return false;
       const byte = bytes[offset++] as number;
       const bits = byte & 0x7f;
+      // The fifth byte has the last four bits of `lo`, and the first three of `hi`.
       if (shift < 28) lo |= bits << shift;
       else if (shift === 28) {
         lo |= bits << 28;
@@ -135,6 +143,7 @@ export function trySendKeepAlive(result: RenewalResult, outgoing: Outgoing): boo
   if (header !== scratchHeader) putCopy(scratch.bytes, grpcPrefixBytes, header);
   scratchHeader = header;
   const end = putLease(scratch.bytes, grpcPrefixBytes + header.length, result);
+  // gRPC's prefix is a flag byte and the message's length.
   scratch.view.setUint32(1, end - grpcPrefixBytes);
   return outgoing.trySend?.(scratch.view, end) === true;
 }

@@ -335,7 +335,7 @@ describe('the metrics', () => {
   });
 });
 
-describe('the guards', () => {
+describe('the checks', () => {
   const range = wire.RangeRequest.encode({ key: bytes('a'), serializable: true });
   const send = (metadata: Record<string, string>) => client.raw('/etcdserverpb.KV/Range', range, metadata);
 

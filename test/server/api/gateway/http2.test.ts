@@ -135,7 +135,7 @@ test('Expect: 100-continue gets an interim response', async () => {
 });
 
 test('--host-whitelist and --cors apply', async () => {
-  const { call } = await start({ guard: { hosts: new Set(['127.0.0.1']), origins: new Set(['http://good']) } });
+  const { call } = await start({ accessRules: { hosts: new Set(['127.0.0.1']), origins: new Set(['http://good']) } });
   const get = (headers) => call('/version', undefined, headers);
   expect((await get({ ':authority': 'other', host: '127.0.0.1' })).status).toBe(421);
   expect((await get({ origin: 'http://good' })).headers).toHaveProperty('access-control-allow-origin');

@@ -2,6 +2,9 @@
  * Validates JSON incrementally and finds the end of each value, with the error texts of Go's encoding/json
  * (scanner.go). It buffers nothing and builds no values. `jsonToProtobuf` reads the text afterwards, so that numbers
  * keep every digit and unused values are never built.
+ *
+ * It is a state machine that reads one byte at a time. `#state` says what may come next, and `#stack` what is being
+ * read in each open object or array.
  */
 import { jsonDepthMax } from '../../../../base/limits.ts';
 import { quoteGoByte } from './go-quote.ts';
@@ -14,7 +17,8 @@ export type ScanResult =
 
 const more: ScanResult = { type: 'more' };
 
-// States, named after the functions of Go's scanner.
+// States, named after the functions of Go's scanner. `…OrEmpty` follows an opening bracket or brace. The states from
+// `afterMinus` to `inExponent` follow the parts of a number, such as -1.5e+3. `atEnd` follows a top-level value.
 const beginValue = 0;
 const beginValueOrEmpty = 1;
 const beginKeyOrEmpty = 2;
@@ -72,6 +76,7 @@ export class JsonScanner {
       if (this.#reason !== '') return { type: 'bad', reason: this.#reason };
       // A number or literal ends before the current byte, and an object or array ends with it.
       if (this.#state === atEnd) return this.#completeValue(this.#closed ? offset + 1 : offset);
+      // A top-level string ends with its closing quote.
       if (this.#stack.length === 0 && this.#state === afterValue && byte === quote) {
         return this.#completeValue(offset + 1);
       }
@@ -229,8 +234,9 @@ export class JsonScanner {
         else this.#state = inExponent;
         break;
       default:
+        // `afterZero`, `inDigits`, `inFraction` or `inExponent`: the number may end here. No digit follows a leading 0.
         if (digit && this.#state !== afterZero) return;
-        if (byte === point && this.#state < afterPoint) this.#state = afterPoint;
+        if (byte === point && (this.#state === afterZero || this.#state === inDigits)) this.#state = afterPoint;
         else if ((byte === ascii('e') || byte === ascii('E')) && this.#state !== inExponent) this.#state = afterE;
         else this.#endValue(byte);
     }

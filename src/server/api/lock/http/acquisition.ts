@@ -1,7 +1,8 @@
 /**
- * Serves one Acquire RPC. A single write grants a lease and joins the lock's queue. The member renews that lease while
- * the call waits, and never after the call has ended, so a caller that is gone blocks others for one TTL at most. No
- * other call uses the lease or its key, so a late cleanup is harmless.
+ * Serves one Acquire RPC, the lock for clients that have only HTTP and cannot renew a lease while they wait. A single
+ * write grants a lease and joins the lock's queue. The member renews that lease while the call waits, and never after
+ * the call has ended, so a caller that is gone blocks others for one TTL at most. No other call uses the lease or its
+ * key, so a late cleanup is harmless.
  * Invariants: F6 (holders detect loss before takeover), F10 (cleanup releases no lock), V14 (unused locks are granted).
  */
 import { formatParticipant } from '../../../../client/listing/format.ts';
@@ -27,7 +28,10 @@ import { renewLease, validMs } from './renewal.ts';
 
 /** A waiter's lease is renewed three times per TTL, and this soon after a renewal has failed. */
 const renewalRetryMs = 100;
-/** A holder starts with all of its TTL but this share. A lock that was free normally needs no renewal for that. */
+/**
+ * If more than this share of the TTL has passed when the lock is acquired, the lease is renewed before the response. A
+ * lock that was free is normally acquired sooner.
+ */
 const spentShareMax = 0.1;
 
 export class HttpAcquisition {
@@ -60,10 +64,12 @@ export class HttpAcquisition {
       const id = await this.#acquireAfterRecovery();
       await this.#renewForHolder();
       if (hasCallEnded(this.#rpc.ctx)) throw rpcError('canceled');
+      // The caller knows only when it sent the request, so the lock's validity counts from the request's arrival.
       const valid = validMs(this.#renewedMs - this.#receivedMs, ttlMs);
       return { id: formatLockId(id), token: id.token, validMs: valid, ttlMs };
     } catch (error) {
       const holder = isError(error, 'lockHeld') ? this.#readHolder() : undefined;
+      // A join without an outcome may have created the key too.
       if (this.#hasJoined() || error instanceof UnavailableError) {
         this.#queues.cleanUp(this.#rpc, deleteCommand(candidateKey(queuePrefix(name), this.#lease)));
       }
@@ -72,8 +78,9 @@ export class HttpAcquisition {
   }
 
   /**
-   * Callers that poll would write twice for each attempt, and their keys would make each other fail while the lock is
-   * free. A call that does not wait therefore looks first. Only a refusal needs a barrier: the join decides the rest.
+   * A call that does not wait could join the queue and leave it again. But callers that poll would then write twice for
+   * each attempt, and their keys would make each other fail while the lock is free. So it reads first. A stale read
+   * that finds the lock free does no harm, because the join decides. Only a refusal needs a barrier.
    */
   async #refuseIfHeld(): Promise<void> {
     if ((await this.#readHolder()) === undefined) return;
@@ -87,7 +94,10 @@ export class HttpAcquisition {
     return result.kvs[0];
   }
 
-  /** After a recovery, the join is rejected for a known time. The call is refused at once if its wait is shorter. */
+  /**
+   * After a recovery, no lock is granted for a known time, and the join is rejected. This repeats it once that time is
+   * over. If the caller does not wait that long, it is refused at once.
+   */
   async #acquireAfterRecovery(): Promise<LockId> {
     const { member } = this.#api;
     for (;;) {

@@ -1,7 +1,11 @@
 /**
- * A large response that is encoded chunk by chunk while it is sent. It refers to immutable key versions instead of
- * copying them. gRPC sends the length first, so the versions are traversed twice, both times in steps between which
- * other requests run. A property test compares the output with that of the encoders for small responses.
+ * A large response that is encoded chunk by chunk while it is sent, so that it is never in memory as a whole. It is a
+ * tree of `Piece`s: bytes that are already encoded, references to the store's immutable key versions, and nested
+ * messages.
+ *
+ * gRPC sends the length of a response first, and protobuf that of each nested message. So the tree is traversed twice:
+ * `measure` computes the sizes, and `chunks` writes the bytes. Both run in steps, between which other requests run. A
+ * property test compares the output with that of the encoders for small responses.
  */
 
 import { assert } from '../../../../base/assert.ts';
@@ -83,6 +87,7 @@ export class LargeResponse implements ChunkedMessage {
     recycleChunk(chunk);
   }
 
+  /** Encodes the whole response at once, into one buffer. */
   toBytes(): Uint8Array {
     const writer = new ChunkWriter(this.#length);
     this.#put(this.pieces, writer);
@@ -130,6 +135,7 @@ export class LargeResponse implements ChunkedMessage {
     }
   }
 
+  /** Writes pieces of any size, and yields each chunk as it becomes full. */
   *#write(pieces: readonly Piece[], writer: ChunkWriter): Generator<Uint8Array> {
     for (const piece of pieces) {
       if (++writer.pieceCount > piecesPerChunkMax) yield writer.take();
@@ -151,6 +157,7 @@ export class LargeResponse implements ChunkedMessage {
         for (let i = 0; ;) {
           i = putVersions(writer, piece, i);
           if (i === versions.length) break;
+          // The next version does not fit. It goes into a new chunk or, if that is too small too, into several.
           if (writer.offset > 0) yield writer.take();
           else yield* writer.writeLargeVersion(piece.field, versions.at(i++) as KeyVersion, withValues);
         }

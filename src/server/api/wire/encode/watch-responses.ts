@@ -1,7 +1,8 @@
 /**
- * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in
- * a bounded cache (W12). The pending responses of a stream are written together. A property test compares the output
- * with protobufjs, which also encodes the responses without events.
+ * A hand-written encoder for watch responses with events. One change may go to thousands of watchers, so `EventCache`
+ * encodes each event once for all of them, in bounded memory (W12). A response is then its `ResponseFrame` (the header
+ * and the watch id) followed by those bytes. `WatchResponses` collects the responses of one stream, to write them
+ * together. A property test compares the output with protobufjs, which also encodes the responses without events.
  * Invariants: W12 (slow watchers use bounded memory).
  */
 
@@ -120,7 +121,7 @@ export interface ResponseFrame {
   readonly header: FieldBytes;
   /** From `watchIdField`. */
   readonly watchId: FieldBytes;
-  /** Whether to include the causes of deletions. */
+  /** Whether to say why each deleted key was deleted, such as the expiry of its lease (watch-causes.ts). */
   readonly withCauses?: boolean;
 }
 
