@@ -92,8 +92,8 @@ function decodeFile(bytes: Buffer): string {
 }
 
 /**
- * Returns a message if every user of this machine can read the file. Windows has no such mode, and containers get their
- * secrets with it, on a read-only mount.
+ * Returns a warning if every user of this machine can read or write the file. There is none on Windows, which has no
+ * such mode, or on a read-only mount, where containers get their secrets with that mode and cannot change it.
  */
 export function describeExposure(source: string): string | undefined {
   if (isFileContents(source) || process.platform === 'win32') return undefined;
@@ -102,7 +102,7 @@ export function describeExposure(source: string): string | undefined {
   return `${source} is secret, but open to all users; run chmod 600 on it`;
 }
 
-/** Unlike `access`, `chmod` reports that to any user. It sets the mode that the file has. */
+/** Sets the mode that the file already has. Unlike `access`, `chmod` reports a read-only mount to any user. */
 function isOnReadOnlyMount(path: string, mode: number): boolean {
   try {
     chmodSync(path, mode);
@@ -129,7 +129,10 @@ export function parseClusterFile(text: string, label: string): ClusterFile {
   }
 }
 
-/** `JSON.parse` keeps only the last of two equal names, so a copied line would silently replace a member. */
+/**
+ * `JSON.parse` keeps only the last of two equal names, so a copied line would silently replace a member. This finds
+ * repeated names in the text, and lists them twice, so that `parseMembers` rejects them.
+ */
 function listEntries(
   text: string,
   members: Readonly<Record<string, unknown>>,
@@ -145,6 +148,7 @@ function parseObject(text: string, label: string): Readonly<Record<string, unkno
     const json: unknown = JSON.parse(text);
     return isObject(json) ? json : {};
   } catch (error) {
+    // In base64, a JSON object begins with "ew" or "ey".
     if (/^\s*e[wy][\w+/=\s-]{20,}$/.test(text)) {
       throw new ClusterFileError(`${label} is encoded in base64; decode it, for example with base64 -d`);
     }
@@ -217,8 +221,9 @@ function parseMember(name: string, address: unknown): ListedMember {
 /** Returns a host name or IP address in its usual form, or undefined if it is neither or is a wildcard address. */
 export function parseHostName(text: string): string | undefined {
   const host = text.replace(/^\[(.*)\]$/, '$1').toLowerCase();
-  if (isIP(host) !== 0) return /^[0.:]*$|%/.test(host) ? undefined : host;
-  return /^([\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(host) && host.length < 255 && !/(^|\.)\d+\.?$/.test(host)
-    ? host
-    : undefined;
+  const isWildcardOrScoped = /^[0.:]*$|%/.test(host);
+  if (isIP(host) !== 0) return isWildcardOrScoped ? undefined : host;
+  const isDnsName = /^([\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(host) && host.length < 255;
+  // A name that ends in a number is an invalid IP address.
+  return isDnsName && !/(^|\.)\d+\.?$/.test(host) ? host : undefined;
 }

@@ -1,4 +1,11 @@
-/** Chooses the names, directories and addresses of embedded members, and expresses them as flags. */
+/**
+ * Chooses the names, directories and addresses of embedded members, which an application starts as child processes, and
+ * expresses them as flags. `planMember` plans one member: from a cluster file, alone on a free port, or with the
+ * `peers` that the application names. `planCluster` plans a whole cluster on this machine.
+ *
+ * A directory that has data keeps the member list of its first start. The options must fit that list, and a member
+ * whose address has changed since is reached through --peer-hints or --peer-dial.
+ */
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
 import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../credentials/cluster-file.ts';
@@ -36,6 +43,7 @@ const loopback = '127.0.0.1';
 
 export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   const { name = 'default', peers, dataDir, host, port } = options;
+  // A cluster file in the environment is used only if the options fit one: a name, a directory, and no addresses.
   const usesVariable = options.name !== undefined && dataDir !== undefined && (peers ?? host ?? port) === undefined;
   const clusterFile = options.clusterFile ?? (usesVariable ? process.env[clusterFileVariable] : undefined);
   if (clusterFile) return planFromFile(options, clusterFile);
@@ -63,8 +71,8 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   if (dataDir === undefined && all.length > 1) {
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
   }
-  // This member would stay in its old cluster while the others formed a new one, and each lock could have a holder in
-  // both.
+  // If most peers are not in the stored list, this member would stay in its old cluster while they formed a new one.
+  // Each lock could then have a holder in both.
   const storedUrls = [...stored.values()];
   const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
   if (stored.size > 0 && unknownPeers.length > all.length / 2) {
@@ -142,6 +150,7 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   const targets = all.map(({ name, url }) => ({ name, host: loopback, port: Number(new URL(url).port) }));
   const links = partitions ? await PeerLinks.between(targets, loopback) : undefined;
   const planOne = (self: Peer): Promise<MemberPlan> => {
+    // With proxies, every peer is dialed through one. Otherwise only those whose port has changed need an address.
     const dialed =
       links === undefined
         ? all.filter((peer) => peer !== self && peer.url !== peer.listedUrl).map(({ name, url }) => `${name}=${url}`)
@@ -157,7 +166,7 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   }
 }
 
-/** `moreFlags` override the others. */
+/** Plans the member `self` of the cluster `all`. `moreFlags` override the flags that are chosen here. */
 async function plan(
   self: Peer,
   all: readonly Peer[],
@@ -166,7 +175,8 @@ async function plan(
 ): Promise<MemberPlan> {
   const otherUrls = all.filter((peer) => peer !== self).map(({ url }) => url);
   const listenPeerUrls = await toListenUrls(self.url, otherUrls);
-  // An address with a scheme is an explicit choice.
+  // Peers connect without TLS by default, so `checkPlainListener` checks where that would be. An address with a scheme
+  // is an explicit choice, and is not checked.
   if (options.peers?.[self.name]?.includes('://') === false) checkPlainListener(options, 'peers', listenPeerUrls);
   const clientPort = await planClientPort(options, otherUrls);
   const flags = [
@@ -186,6 +196,7 @@ async function readPeerUrls(dataDir: string | undefined): Promise<ReadonlyMap<st
   return new Map(existing?.membership?.members.map(({ name, peerUrls }) => [name, peerUrls[0]]));
 }
 
+/** Returns a peer on loopback, at its stored port if that is still free. */
 async function localPeer(name: string, storedUrl: string | undefined): Promise<Peer> {
   const prefix = `http://${loopback}:`;
   const isUsable =

@@ -1,6 +1,10 @@
 /**
  * Shares one time budget per event loop iteration among all work that must yield, so that such work cannot delay
  * heartbeats and renewals for long. A member has one scheduler. See docs/internals/scheduling.md.
+ *
+ * The budget is `stepsMsMax`, and starts when it is first needed in an iteration. A task runs at once while time is
+ * left, and otherwise waits in the queue of its priority. At the next iteration, the priorities share the new budget,
+ * and within each the clients take turns.
  */
 import { type Linked, LinkedQueue } from '../base/collections/linked-queue.ts';
 import { stepsMsMax } from '../base/steps.ts';
@@ -45,8 +49,8 @@ export class Scheduler {
   }
 
   /**
-   * Starts this iteration's budget, unless it has started. Call it for work that cannot wait, so that it counts: before
-   * the work, or after it with its duration.
+   * Starts this iteration's budget, unless it has started, and returns the time at which it ends. Work that cannot wait
+   * calls this so that its time counts: before the work, or after it with its duration.
    */
   startBudget(spentMs = 0): number {
     if (this.#endMs === undefined) {
@@ -83,7 +87,7 @@ export class Scheduler {
     });
   }
 
-  /** Like `run`, but never synchronously. Use it during a turn, in which a task must not read the state. */
+  /** Like `run`, but never synchronously. Use it during a turn of the node, when a task must not read the state. */
   async runSoon(priority: Priority, task: () => void, client?: string): Promise<void> {
     await undefined;
     await this.run(priority, task, client);
@@ -106,9 +110,10 @@ export class Scheduler {
   }
 
   /**
-   * Like `pause`, for work with many concurrent callers, which `pause` would release all at once. The callers of a
-   * group continue one at a time, each after the microtasks and ticks that the previous one started, so that these are
-   * timed.
+   * Like `pause`, for work with many concurrent callers. An async function continues only after its task has returned,
+   * so `pause` would see no time pass, and release them all at once. Here the callers of a group continue one at a
+   * time, each after the microtasks and ticks that the previous one started, so that this work counts against the
+   * budget.
    */
   pauseInOrder(group: PauseGroup): Promise<void> {
     const previous = this.#lastPauses.get(group) ?? Promise.resolve();

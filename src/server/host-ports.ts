@@ -93,8 +93,8 @@ export function createHostPorts(options: HostPortsOptions): Ports {
 }
 
 /**
- * For each member whose last transfer failed: the time without attempts after it, its end, and the reconnects of the
- * link until then.
+ * For each member whose last transfer failed: no transfer is attempted for `delayMs`, that is, until `endMs`.
+ * `reconnects` is the count of the link's reconnects at the failure.
  */
 type SnapshotFailures = Map<
   MemberId,
@@ -102,9 +102,11 @@ type SnapshotFailures = Map<
 >;
 
 /**
- * Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed.
- * That delay is short, since the node retains its log meanwhile. Retries back off by failing without an attempt, unless
- * the member has reconnected.
+ * Sends a snapshot, and reports the result to the node. Never rejects.
+ *
+ * The node asks again as soon as it learns of a failure, so the report is delayed. The node cannot trim its log while
+ * it waits, so that delay must stay short. Repeated failures back off in another way: until `endMs`, a request fails
+ * without an attempt. If the member has reconnected since, the cause may be gone, and the backoff starts over.
  */
 async function sendSnapshot(
   options: HostPortsOptions,

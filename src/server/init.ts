@@ -1,4 +1,11 @@
-/** `leasehold init` creates the two cluster files, and changes them later (docs/internals/enrollment.md). */
+/**
+ * `leasehold init` creates the two cluster files, and changes them later (docs/internals/enrollment.md). client.json
+ * has the members' addresses and a client certificate. member.json also has a `MemberSection`, with:
+ *
+ * - The *secret* from which all certificates are derived. During a rotation there are two, the new one first.
+ * - The *right to found*: until a deadline, members that are all empty may create a new cluster.
+ * - The *epoch*, which --start-over raises, so that data and files from before it are refused.
+ */
 
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -77,7 +84,8 @@ function writeFiles(parsed: ParsedArgv): string {
   const { flags } = parsed;
   const action = readAction(parsed);
   const folder = flags.get('out') || 'keys';
-  // File tracers would copy an application's keys into its deployment if they saw these names passed to `join`.
+  // Bundlers search code for paths, and copy those files into an application's deployment. They would copy its keys if
+  // they saw these names passed to `join`, so the names go through a function.
   const inFolder = (name: string): string => join(folder, name);
   const [memberPath, clientPath] = [inFolder('member.json'), inFolder('client.json')];
   const existing = [memberPath, clientPath].find(existsSync);
@@ -90,6 +98,7 @@ function writeFiles(parsed: ParsedArgv): string {
   const aliases = parseFlag(parsed, 'aliases', parseAliases) ?? old?.aliases ?? [];
   const founding = { foundUntil: readDeadline(flags.get('found-within') ?? '1h'), founders: describeFounders(members) };
   const member = nextSection(action, old?.member, founding);
+  // `nextSection` returns the same array of secrets unless they change, and only that needs a new client certificate.
   const keepsClient = old !== undefined && old.member.secrets === member.secrets;
   const client = keepsClient ? old.client : ClusterAuthority.forClients(member.secrets).issueClient('client');
   const file = { label: memberPath, members, aliases, member, client };
@@ -113,12 +122,8 @@ function readAction(parsed: ParsedArgv): Action {
   const [action = 'create', second] = changes.filter((each) => isOn(parsed, each));
   if (second !== undefined) throw new UsageError(`--${action} and --${second} are separate steps; give only one`);
   const within = parsed.flags.get('found-within');
-  if (
-    within !== undefined &&
-    action !== 'create' &&
-    action !== 'start-over' &&
-    !(action === 'update' && within === '0')
-  ) {
+  const mayHaveDeadline = action === 'create' || action === 'start-over' || (action === 'update' && within === '0');
+  if (within !== undefined && !mayHaveDeadline) {
     throw new UsageError('--found-within needs --start-over; only --update --found-within=0 ends the right to found');
   }
   return action;
@@ -145,12 +150,13 @@ function parsePeers(items: readonly string[]): readonly ListedMember[] {
 
 function readDeadline(text: string): string {
   const ms = text === '0' ? 0 : parseDurationMs(text);
-  // With 0, no clock that is behind may reopen the right.
+  // With 0, the deadline is in 1970. If it were now, a machine whose clock is behind could still found a cluster.
   const deadline = new Date(ms === 0 ? 0 : Date.now() + (ms ?? Number.NaN));
   if (ms !== undefined && ms >= 0 && !Number.isNaN(deadline.getTime())) return deadline.toISOString();
   throw new UsageError(`--found-within: ${JSON.stringify(text)} is not a duration, such as 30m or 24h`);
 }
 
+/** Returns the secrets, the epoch and the right to found after the action. */
 function nextSection(
   action: Action,
   old: MemberSection | undefined,
@@ -168,8 +174,10 @@ function nextSection(
   const rotationSteps = (old.rotationSteps ?? 0) + 1;
   if (action === 'rotate') return { ...old, secrets: [secret, ...old.secrets], rotationSteps };
   if (action === 'finish-rotation') return { ...old, secrets: old.secrets.slice(0, 1), rotationSteps };
-  // Withdrawals are recorded in the data, which is given up or goes back to a backup. So no earlier file may work.
+  // Only the cluster's data records which client files were withdrawn. A start-over gives that data up, or goes back to
+  // a backup, so those files would work again. It therefore replaces the secret, which ends all earlier files.
   if (action === 'start-over') return { ...old, secrets: [secret], epoch: old.epoch + 1, ...founding };
+  // An update can only end the right to found.
   return Date.parse(founding.foundUntil) === 0 ? { ...old, foundUntil: founding.foundUntil } : old;
 }
 
@@ -244,7 +252,10 @@ function describeRisks(members: readonly ListedMember[]): readonly string[] {
   return risks;
 }
 
-/** Machines that the cluster has left cannot know that it exists. */
+/**
+ * After an update, the cluster may have moved to other machines. The old ones cannot know that it exists, and with the
+ * first file could found another until the deadline.
+ */
 function warnOfOldCopies(action: Action, old: MemberFile | undefined): readonly string[] {
   if (action !== 'update' || old === undefined || Date.parse(old.member.foundUntil) <= Date.now()) return [];
   const risk = `Until ${old.member.foundUntil.replace(/\.\d+/, '')}, the first member.json can found a second cluster on machines that this one has left`;

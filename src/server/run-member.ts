@@ -91,6 +91,7 @@ type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock' | 'is
 async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<'stopped' | 'failed'> {
   const { config, log, credentials } = options;
   const paths = dataPaths(config.dataDir);
+  /** A member that is removed while it serves stops normally. One that starts after its removal gets an error. */
   let hasServed = false;
   /** Why the previous attempt could not load the data. An inspection does not read enough to find this. */
   let damage: DataDirError | undefined;
@@ -142,7 +143,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
         log.warn(`the contents of ${config.dataDir} have changed, as when a volume is mounted late; starting again`);
         continue;
       }
-      // New files are not replaced, because a disk that damages them at once would only fill up.
+      // With damaged or outdated data, the next attempt can enroll as a new member. Files that this attempt has created
+      // are not replaced in that way, because a disk that damages them at once would only fill up.
       if (!hasExistingData || !isUnusableData(error, paths)) throw error;
       damage = error;
     }
@@ -150,8 +152,9 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
 }
 
 /**
- * This is a separate function so that no variable of a suspended async function retains the loaded state, which must be
- * freed when a snapshot replaces it.
+ * Loads the data directory, checks that it fits the flags, and assembles the member. This is a separate function
+ * because `startAndServe` is suspended for as long as the member runs. A variable there would retain the loaded state,
+ * which must be freed when a snapshot replaces it.
  */
 async function loadMember(
   options: Omit<RunningMemberDeps, 'booted'> & StartOptions,
@@ -196,8 +199,8 @@ async function loadMember(
 }
 
 /**
- * Until the result is disposed, the process exits if it outlasts the grace period after `stop`. This is safe, because
- * every startup step tolerates a crash.
+ * Some startup steps cannot be interrupted. If one is still running `startGraceMs` after `stop`, this exits the
+ * process, which is safe because every step tolerates a crash. Dispose the result when startup is complete.
  */
 function limitStartAfterStop(log: Logger, stop: AbortSignal): DisposableStack {
   const limit = new DisposableStack();

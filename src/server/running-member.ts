@@ -159,6 +159,7 @@ export class RunningMember {
     const options = buildNodeOptions(config, booted, metrics, {
       predecessor: this.#lockMarkers,
       lastWriteMs,
+      // A copied directory may lack writes. Once this member has published itself, it is up to date again.
       isCopy: () => isCopy && !this.#member.isPublished,
     });
     const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
@@ -439,7 +440,11 @@ export class RunningMember {
     this.#reportStarted();
   }
 
-  /** Until the cluster has begun its own wait for a predecessor's locks, the markers must keep that one's time. */
+  /**
+   * The markers tell a later cluster on this machine for how long locks may be held (`LockMarkers`). Those found at the
+   * start may show locks of an earlier cluster. Until this member is ready, the wait for these may not have begun, so
+   * the markers must keep their time.
+   */
   #updateLockMarkers(): Promise<void> {
     const foundMs = this.#member.isPublished ? 0 : this.#lockMarkers.locksLeftMs();
     return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundMs));

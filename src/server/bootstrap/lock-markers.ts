@@ -1,8 +1,11 @@
 /**
- * Remembers, outside the data directory, that a lock is held. A developer deletes the data and starts again, while a
- * program still holds a lock of the old cluster. Empty directories do not show that, and waiting at every start would
- * slow everyone. So a member keeps *markers* while it knows of a held lock. Their modification time is when its holder
- * must have given it up, and a successor on this machine makes locks wait until then.
+ * Remembers, outside the data directory, that a lock is held. Suppose that a developer deletes the data and starts
+ * again, while a program still holds a lock of the old cluster, the *predecessor*. The new cluster must not grant that
+ * lock yet. Its empty directories do not show this, and waiting at every start would slow everyone.
+ *
+ * So a member keeps *markers* while it knows of a held lock: empty files in a temporary folder. Their modification time
+ * lies in the future, when the holder must have given the lock up if the cluster stopped now. The member keeps moving
+ * that time, and deletes the markers when no lock is held. A new cluster that finds one makes locks wait until then.
  * Invariants: S16 (a recovery waits for the TTLs).
  */
 import { hash } from 'node:crypto';
@@ -41,6 +44,7 @@ type Config = Pick<
 >;
 
 export class LockMarkers implements Predecessor {
+  /** Whether a predecessor may have run without leaving markers here. A new cluster then waits in any case. */
   readonly mayBeElsewhere: boolean;
   readonly #folder: string;
   readonly #markers: readonly string[];
@@ -60,13 +64,15 @@ export class LockMarkers implements Predecessor {
     const { own, others } = listSubjects(config);
     const toPath = (subject: string): string =>
       join(folder, `leasehold-${hash('sha1', `${process.getuid?.()} ${subject}`)}.locks`);
-    // These flags are for temporary clusters, and for operators who know better.
+    // No markers are used with --bump-revision-if-new=false, which is for temporary clusters, or if the operator has
+    // set the wait with --recovery-wait.
     const isEnabled = config.bumpRevisionIfNew && config.recoveryWaitMs === undefined;
     this.#folder = folder;
     this.#markers = isEnabled ? own.map(toPath) : [];
     this.#foundUntilMs = isEnabled ? Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs)) : 0;
     this.#untilMs = this.#foundUntilMs;
-    // With a cluster file, the epoch tells a first start from a start-over.
+    // If all listeners are on loopback, a predecessor was on this machine. With a cluster file, the file's epoch shows
+    // whether there was one.
     const isOnLoopback = [...listenClientUrls, ...listenClientHttpUrls, ...listenPeerUrls].every(isLocal);
     this.mayBeElsewhere = clusterFile === undefined && !(isOnLoopback && isWritable(folder));
   }
@@ -90,19 +96,22 @@ export class LockMarkers implements Predecessor {
   }
 
   /**
-   * Moves or deletes the markers. Until a wait has begun, they are the only record of the predecessor's locks. So
-   * `waitLeftMs` is what is left of that wait, and at least `locksLeftMs` until the state is current. Never rejects.
+   * Moves or deletes the markers. They also cover `waitLeftMs`, the time for which a predecessor's locks may still be
+   * held, in case this cluster is deleted too. Never rejects.
    */
   async update(machine: StateMachine, waitLeftMs: number): Promise<void> {
     if (this.#markers.length === 0) return;
     const { changeCount } = machine.lessor;
+    // `onApplied` sees new locks, but only a search shows that they have ended. It is needed if the leases have
+    // changed.
     if (this.#searchedAt === undefined || (this.#heldTtlMs > 0 && this.#searchedAt !== changeCount)) {
       this.#heldTtlMs = findHeldTtlMs(machine, this.#heldTtlMs);
       this.#searchedAt = changeCount;
     }
     const leftMs = Math.max(this.#heldTtlMs, waitLeftMs);
+    const isTooLate = this.#untilMs > Date.now() + leftMs + 2 * marginMs;
     if (leftMs === 0) this.#set(0);
-    else if (this.#untilMs > Date.now() + leftMs + 2 * marginMs) this.#set(Date.now() + leftMs + marginMs);
+    else if (isTooLate) this.#set(Date.now() + leftMs + marginMs);
     else this.#extend(leftMs);
     await this.#writes;
   }
@@ -132,8 +141,9 @@ export class LockMarkers implements Predecessor {
 }
 
 /**
- * What a successor has in common with its predecessor, at least in part. Any of its members may become its first
- * leader, so each also reads the markers of the `others`.
+ * Returns the texts after which the markers are named. A new cluster must find them, so they are what it is likely to
+ * share with its predecessor: the cluster file, or else the data directory or a port. Any member may become the first
+ * leader, so each writes its `own` markers, and also reads those of the `others`.
  */
 function listSubjects(config: Config): { readonly own: readonly string[]; readonly others: readonly string[] } {
   const { clusterFile: file } = config;
@@ -149,7 +159,7 @@ function listSubjects(config: Config): { readonly own: readonly string[]; readon
   };
 }
 
-/** If there is too much to search, any lock that there has been may still be held. */
+/** Returns the longest TTL of a held lock, or 0. With too much to search, it assumes that any earlier lock is held. */
 function findHeldTtlMs({ lessor, scalars }: StateMachine, earlierMs: number): number {
   if (lessor.slotCount + lessor.attachedKeyCount > searchedMax) {
     return lessor.attachedKeyCount === 0 ? 0 : Math.max(earlierMs, recoveryWaitMsMin, scalars.get('lockTtlMs'));

@@ -121,9 +121,12 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
 }
 
 /**
- * Returns the addresses at which to dial the other members. The configuration takes precedence over the member list,
- * which in a copy of the data has the addresses of the original cluster. With a cluster file, that list adds none.
- * A member is also dialed at the URL that it advertises, unless its address is `fixed` by --peer-dial.
+ * Returns the addresses at which to dial the other members. In a copy of the data, the member list has the addresses of
+ * the original cluster, so the configuration takes precedence. For each member, the first of these applies:
+ *
+ * 1. Its address in --peer-dial. It is `fixed`; otherwise a member is also dialed at the URL that it advertises.
+ * 2. Its *hint*: the address in --peer-hints or the cluster file, or else the one from `movedAddresses`.
+ * 3. Its URLs in the member list, but never with a cluster file.
  */
 export function peerAddresses(
   config: MemberConfig,
@@ -131,13 +134,8 @@ export function peerAddresses(
   members: Membership['members'],
   names: MemberNames = new Map(),
 ): readonly PeerAddress[] {
-  const hints =
-    config.peerHints.size > 0
-      ? config.peerHints
-      : movedAddresses(
-          config,
-          members.find(({ id }) => id === self),
-        );
+  const own = members.find(({ id }) => id === self);
+  const hints = config.peerHints.size > 0 ? config.peerHints : movedAddresses(config, own);
   const others = members.filter(({ id }) => id !== self);
   return others.map(({ id, name, peerUrls }) => {
     const find = (urls: ReadonlyMap<string, string>): string | undefined =>
@@ -145,7 +143,8 @@ export function peerAddresses(
     const [dial, hint] = [find(config.peerDial), find(hints)];
     if (dial !== undefined) return { member: id, url: dial, fixed: true };
     if (hint === undefined && config.clusterFile !== undefined) return { member: id, url: undefined };
-    // During a conversion to a cluster file, only the scheme differs.
+    // A hint that is in the member list confirms all URLs there. Any other replaces them, except a URL that differs
+    // only by `http:`. During a conversion to a cluster file, the member may still be listening without TLS.
     const isListed = hint === undefined || peerUrls.some((url) => sameUrl(url, hint));
     const [url, ...otherUrls] = isListed
       ? peerUrls
@@ -154,7 +153,10 @@ export function peerAddresses(
   });
 }
 
-/** --initial-cluster counts after the first start only if it has this member at a new address, as at another site. */
+/**
+ * --initial-cluster is normally ignored after the first start. But if it has this member at an advertised address that
+ * the member list lacks, the cluster has been moved, as to another site. Returns its addresses by name in that case.
+ */
 function movedAddresses(
   { initialCluster, advertisePeerUrls }: MemberConfig,
   self: MemberDescriptor | undefined,
@@ -184,6 +186,7 @@ export function flagConflictWarnings(config: MemberConfig, booted: BootResult): 
   const moved = movedWarning(config, booted);
   const { initialFlagSources, initialClusterToken, initialCluster } = config;
   const isSameList = !initialFlagSources.has('initial-cluster') || sameMembers(initialCluster, members);
+  // The token is not stored, but the cluster ID is derived from it and the members.
   const configured = deriveCluster(initialClusterToken, isSameList ? members : initialCluster);
   const isSameToken = typeof configured !== 'string' && matchesConfiguredId(configured.clusterId, identity.clusterId);
   // After a membership change, the flags of the first start are expected to be out of date.

@@ -119,7 +119,8 @@ export function parseInitialCluster(text: string, isJoining = false): readonly I
 
 function parseMember(part: string, isJoining: boolean): { readonly name: string; readonly url: ListenUrl } {
   const equals = part.indexOf('=');
-  const [url] = equals < (isJoining ? 0 : 1) ? [] : parseUrls(flag, part.slice(equals + 1));
+  const isWellFormed = equals > 0 || (equals === 0 && isJoining);
+  const [url] = isWellFormed ? parseUrls(flag, part.slice(equals + 1)) : [];
   if (url === undefined) throw new ConfigError(flag, `${JSON.stringify(part)} is not name=http://host:port`);
   return { name: part.slice(0, equals).trim(), url };
 }

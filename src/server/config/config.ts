@@ -230,6 +230,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     console: values.boolean('enable-console'),
     hostsAllowed: readAllowList(values, 'host-whitelist'),
     originsAllowed,
+    // A --host-whitelist replaces the check of hosts. --cors adds origins, and ends their check only if it allows all.
     refusesForeignHosts: isSameOriginOnly && values.text('host-whitelist') === '',
     refusesForeignOrigins: isSameOriginOnly && (originsAllowed !== undefined || values.text('cors') === ''),
     jwt: parseAuthToken(values.text('auth-token'), warnings),

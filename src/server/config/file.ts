@@ -123,7 +123,11 @@ class ConfigFileReader {
     return { path: this.#path, values: this.#values, warnings: this.#warnings };
   }
 
-  /** A misspelled or misplaced key must not leave a port more open than the file intends. */
+  /**
+   * An unknown key only causes a warning. But a misspelled or misplaced security setting would leave a port more open
+   * than the file intends. So this throws if the key resembles one, which the patterns match loosely. A key that would
+   * require certificates does no harm if a CA file requires them anyway.
+   */
   #checkIgnored(path: string, line: number): void {
     const restricts = /al+ow(ed)?.?(cn|host|name)|crl|whitelist|cipher|tls.?min|servername/.test(path);
     const requiresCertificates = /cert.?auth|trust(ed)?.?ca|transport.?security$/.test(path);
@@ -180,7 +184,8 @@ class ConfigFileReader {
       );
     }
     const items = isSeq(value) ? value.items.map((item) => this.#text(path, line, item as Node)) : undefined;
-    // An allow list with one empty name is still a restriction.
+    // An empty value unsets the flag. That would turn an allow list of only empty names into no restriction, so such a
+    // list is kept, and rejected later.
     const isAllowList = flag.name.includes('-allowed-') && items !== undefined && items.length > 0;
     if (text === '' && !isAllowList) this.#values.delete(flag.name);
     else {

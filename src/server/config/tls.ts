@@ -78,7 +78,7 @@ export function readTls(
     throw new ConfigError(flag, 'has no https:// URL, so the required certificates would never be checked; add one');
   }
   const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
-  // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in
+  // DNS can name any host as a member. Without a CA file, etcd prevents this by requiring the discovery domain in
   // each peer certificate. We lack that check, so we require a CA file.
   if (usesSrv && access.caFile === undefined) {
     throw new ConfigError(

@@ -1,6 +1,7 @@
 /**
- * Looks up and parses flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. A configuration
- * file replaces `ETCD_*` and etcd's command-line flags.
+ * Looks up and parses flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. As in etcd, a
+ * configuration file replaces `ETCD_*` and etcd's command-line flags. `LEASEHOLD_*` and the flags that only leasehold
+ * has (`isExtension`) still override the file.
  */
 import { nearestName, parseBool, parseInteger } from '../../base/argv.ts';
 import { ConfigError } from './error.ts';

@@ -1,7 +1,9 @@
 /**
- * Writes log lines to a file descriptor asynchronously, one batch at a time, and never throws. Lines that cannot be
- * written (full disk, closed pipe, stalled reader) are dropped and counted. The next successful write reports how many
- * (the gap).
+ * Writes log lines to a file descriptor asynchronously, and never throws. New lines are *buffered*. When no write is in
+ * flight, all of them become the next *batch*, which may take several writes.
+ *
+ * Lines that cannot be written (full disk, closed pipe, stalled reader) are dropped and counted. Before any further
+ * line, a batch of its own then reports this *gap*. `flushSync` writes the rest before the process exits.
  */
 import { write, writeSync } from 'node:fs';
 import { errorCode } from '../../platform/error-code.ts';
@@ -29,9 +31,12 @@ export class LogOutput {
   #batch: Buffer = Buffer.alloc(0);
   /** If the batch is the report of a gap, the number of dropped lines in that report; otherwise 0. */
   #reportedDrops = 0;
+  /** Dropped lines whose report has not been written yet. */
   #droppedLines = 0;
   #dropReason = '';
+  /** Whether the output ends with a part of a line. The next batch then begins with a newline. */
   #endsMidLine = false;
+  /** Set while an asynchronous write is in flight. */
   #writingSinceMs: number | undefined;
   #retry: NodeJS.Timeout | undefined;
 
@@ -125,6 +130,7 @@ export class LogOutput {
     this.#reportedDrops = 0;
   }
 
+  /** Drops the batch and the buffer. If the batch was the report of a gap, its lines are still counted. */
   #onError(error: unknown): void {
     if (this.#reportedDrops === 0) this.#droppedLines += countLines(this.#batch);
     this.#reportedDrops = 0;

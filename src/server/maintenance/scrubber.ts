@@ -34,7 +34,7 @@ export class Scrubber {
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
   #isFast = false;
-  /** Whether the next pass and the current pass are due to `request`, rather than to the schedule. */
+  /** Whether the next pass and the current pass are due to `request`, rather than to the interval. */
   #isNextRequested = false;
   #isCurrentRequested = false;
   #isStopped = false;

@@ -1,7 +1,10 @@
 /**
  * Counts the jobs of `client.schedule` and `client.once` by status, so that an alert fires even if all their instances
- * are down. Any prefix can be a namespace, so it passes over all keys, a bounded part at each scrape. Writes do nothing
- * for it.
+ * are down. A job has up to two keys, its *schedule* and its *record* of what has run (client/listing/jobs.ts).
+ *
+ * These keys can be under any prefix, and no index is kept, which would slow down writes. So a *pass* reads all keys in
+ * order. Each scrape continues the pass by a bounded amount of work, and reports the counts of the last complete pass.
+ * `PartitionMetrics` is shown the same keys.
  */
 import { byteString, emptyBytes, toBytes } from '../../base/bytes.ts';
 import { type JobStatus, jobStatus, jobStatuses, needsAttention, toJobInfo } from '../../client/listing/job-status.ts';
@@ -48,6 +51,7 @@ const lockKeysMax = 64;
 /** Further problems are only counted. */
 const problemsMax = 10_000;
 const keyBytesMax = 1_024;
+/** The smallest key. As the end of a range it means no end, and appended to a key it gives the next possible one. */
 const zero = Uint8Array.of(0);
 
 export class JobMetrics {
@@ -100,6 +104,7 @@ export class JobMetrics {
       for (const { key } of keys) {
         work += 1 + Math.floor(key.length / 256);
         this.#from = key;
+        // Reading a large value counts as many keys, so the limits of a scrape and of a step are checked again.
         const partitionWork = this.#partitions.visit(key);
         work += partitionWork;
         if (partitionWork > 0 && work >= keysPerScrapeMax) break;
@@ -114,6 +119,7 @@ export class JobMetrics {
         yield;
       }
       this.#from = Buffer.concat([this.#from, zero]);
+      // The pass is complete if there are no more keys, and the loop above has seen them all.
       if (keys.length < keysPerStep && work < keysPerScrapeMax) {
         [this.#counted, this.#counting, this.#from] = [this.#counting, newPass(), zero];
         this.#partitions.endPass();
@@ -130,13 +136,17 @@ export class JobMetrics {
     problems.push({ key: Uint8Array.from(key.subarray(0, keyBytesMax)), name: text, labels: { status }, value: 1 });
   }
 
-  /** A job that has both keys counts at its schedule. `bytes` is the size of what was read. */
+  /**
+   * Returns the job's status, and the size of what was read. The pass meets both keys of a job, but must count it once.
+   * So there is a status only for its schedule key or, if it has no schedule, for its record key.
+   */
   #judge({ namespace, name, lock, isSchedule }: JobKey, nowMs: number): { status?: JobStatus; bytes: number } {
     const scheduleValue = this.#value(namespace + jobScheduleKey(name));
     const schedule = decodeScheduleValue(scheduleValue);
     if (isSchedule !== (schedule !== undefined)) return { bytes: scheduleValue.length };
     const recordValue = this.#value(namespace + jobRecordKey(name));
     const bytes = scheduleValue.length + recordValue.length;
+    // A run that is recorded as running has crashed, unless its token is still in the queue of the job's lock.
     const lockKeys = this.#read(toBytes(`${lock}/`), toBytes(`${lock}0`), lockKeysMax);
     const record = decodeJobRecord(
       recordValue,

@@ -2,6 +2,10 @@
  * `leasehold restore` creates a member of a new cluster from the state of an old one. The whole source is verified
  * before the member is written. The new IDs are derived from the state, so members restored from different sources can
  * never form a cluster.
+ *
+ * The source is a backup or a data directory. A restore raises (*bumps*) the revision, so that fencing tokens keep
+ * rising although later writes are lost. A *migration* (--migrate) takes over a stopped etcd cluster, which has lost
+ * nothing, and keeps its revision and cluster ID (migration.ts).
  * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected), S8 (restores get
  * new IDs and revisions).
  */
@@ -51,8 +55,9 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
     return 0;
   }
   const { migrationTarget } = readLocations(argv, env);
-  // This precedes every check, so that no refusal or crash leaves a directory that could start empty. If it fails, the
-  // directory is unusable, which `checkTarget` or the first write reports.
+  // A script may ignore a failed migration, and start the member. With an empty directory, it would form a new cluster
+  // at etcd's addresses, and grant locks that are still held. So a marker that prevents the start is written before any
+  // check. If that write fails, the directory is unusable, which `checkTarget` or the next write reports.
   if (migrationTarget !== undefined) await markMigration(dataPaths(resolve(migrationTarget))).catch(() => undefined);
   if (parsed.type === 'error') {
     process.stderr.write(`${parsed.line}\n`);
@@ -89,6 +94,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
   let isDone = false;
   try {
     if (options.dryRun) {
+      // A dry run restores into a scratch folder, which is removed below.
       await removePath(paths.memberNew);
       await makeDirectory(paths.memberNew);
       return await reportDryRun(await restoreInto(dataPaths(paths.memberNew), sourcePath, options, progress));
@@ -177,7 +183,11 @@ async function restoreInto(
   return { options, source, sourcePath, migration, paths, ...start, state, clusterId, self, membership };
 }
 
-/** The backup has the teams' users of its time, so it would bring back any file that has been withdrawn since (A3). */
+/**
+ * A team's client file is withdrawn by deleting its user. The backup has the users of its time, so it would bring back
+ * any file that has been withdrawn since (A3). Throws unless the cluster file's secret has changed, which ends them
+ * all.
+ */
 function checkEarlierFilesEnded(contents: Contents, { clusterFile }: MemberConfig): void {
   if (clusterFile === undefined) return;
   const users = contents.auth().flatMap((record) => ('user' in record ? [record.user] : []));
@@ -191,7 +201,10 @@ function checkEarlierFilesEnded(contents: Contents, { clusterFile }: MemberConfi
   throw new RestoreError(`--cluster-file: ${cause}; ${remedy}`);
 }
 
-/** Does not read the clock, because members that are restored at different times must get equal backends. */
+/**
+ * Returns the revision at which the restored cluster starts. This does not read the clock, because members that are
+ * restored at different times must get equal backends. With `toClock`, their first leader moves the revision up to it.
+ */
 function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
     if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, recovery: 'atChosenRevision' };
