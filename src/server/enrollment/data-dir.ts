@@ -1,6 +1,9 @@
 /**
  * Makes sure that the data directory of a member with a cluster file holds a usable member. If it does not, the process
  * enrolls as a newcomer, and creates one (docs/internals/enrollment.md).
+ *
+ * A directory's `Binding` records the cluster file, its epoch and the name with which the member has started. The epoch
+ * rises when an operator gives up the cluster's data with `leasehold init --start-over`.
  * Invariants: S13 (one cluster per cluster file), S6 (wrong data directories are rejected).
  */
 
@@ -48,7 +51,10 @@ interface DataDirOptions {
   readonly log: Logger;
 }
 
-/** The data of an earlier epoch is `obsolete`, and does not keep a cluster from being founded. */
+/**
+ * What a data directory holds. Damaged or outdated data is `unusable`. It shows that a cluster exists, and so keeps
+ * another from being founded. Data of an earlier epoch is `obsolete`, and does not.
+ */
 type Contents =
   | { readonly type: 'usable'; readonly member: ExistingMember }
   | { readonly type: 'empty' | 'obsolete' }
@@ -102,7 +108,10 @@ export async function recordServing({ clusterFile: file }: MemberConfig, log: Lo
   });
 }
 
-/** A member without a binding was restored, or started with etcd's flags. `bindMember` binds it once it is loaded. */
+/**
+ * Throws if the directory belongs to another file or name, or if the file is outdated. A member without a binding was
+ * restored, or started with etcd's flags. It counts as matching, and `bindMember` binds it once it is loaded.
+ */
 async function classifyContents(paths: DataPaths, binding: Binding, found: FoundData): Promise<Contents> {
   const recorded = await readBinding(paths);
   const stored = recorded ?? binding;
@@ -126,7 +135,8 @@ async function classifyContents(paths: DataPaths, binding: Binding, found: Found
   if (found === undefined) return { type: 'empty' };
   if (!(found instanceof DataDirError)) return { type: 'usable', member: found };
   if (!isUnusableData(found, paths)) throw found;
-  // Damage that has destroyed the binding must not block the --start-over that is meant to end it.
+  // Damage may have destroyed the binding too, so that the data's epoch is unknown. As `unusable`, it would block the
+  // very --start-over with which the operator replaces it. So after a start-over, it counts as obsolete.
   if (recorded === undefined && binding.epoch > 0) return { type: 'obsolete' };
   return { type: 'unusable', cause: withoutAdvice(found.message) };
 }
@@ -158,7 +168,8 @@ async function enrollNewcomer(
     newId: () => randomBytes(8).readBigUInt64LE() || 1n,
     saveFoundingId: (id) => saveFoundingId(paths, id),
   });
-  // A failed write must end the wait, because the founder would only see a closed connection.
+  // `report` may have to save a new founding ID. If that write fails, the founder only sees a closed connection, and
+  // both would wait forever. So the error is kept, and `sleep` below throws it.
   let failure: unknown;
   const peers = await openNewcomerPort(config, acceptor, log.child('peer'), {
     answerInquiry: async (inquiry) => {
@@ -186,6 +197,7 @@ async function enrollNewcomer(
   }
 }
 
+/** Sets any old data aside, and creates the directory of the member that has enrolled. */
 async function replaceMember(
   { config, log }: DataDirOptions,
   paths: DataPaths,
@@ -199,13 +211,14 @@ async function replaceMember(
     log.warn(`the previous data is now in ${oldPath}; it may have writes that the cluster has lost`);
   }
   const { hardState, entries } = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
-  // Locks of the cluster before a --start-over may still be held.
+  // Locks of the cluster before a --start-over may still be held. So the first log has an entry that makes locks wait.
   const recovery = isFounding && binding.epoch > 0 ? [recoveryEntry(entries.length + 1, 1)] : [];
   const initial = { hardState, entries: [...entries, ...recovery] };
   const dataFormat = Math.max(baseDataFormat, dataFormatOfMembership(membership), dataFormatOfEntries(initial.entries));
   const addFiles = async (files: MemberPaths): Promise<void> => {
     await writeBinding(files, binding);
-    // A forgotten flag would make the new member leave its cluster at once.
+    // --force-new-cluster may still be set from an earlier start. It would make the new member leave its cluster at
+    // once, so it is marked as already applied.
     if (config.forceNewCluster) await markForced(files);
   };
   await createMember(paths, { identity: { clusterId, memberId }, membership, initial, dataFormat, addFiles });

@@ -23,7 +23,7 @@ const progressMs = 20;
 /** Most waits end by themselves within this time. */
 const lastingMs = 10_000;
 const lastingRetryMs = 1_000;
-const recoveryGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
+const lostMajorityGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
 const startOverGuide = 'docs/BACKUPS.md#start-over';
 
 /** Resolves with `removed` if an operator has removed this name from the cluster. */
@@ -64,20 +64,20 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
     case 'addressInUse':
       return `another process responds at ${wait.url}, the address of ${name}; correct --name or the cluster file`;
     case 'twoClusters':
-      return `the listed members belong to two clusters${seen}; see ${recoveryGuide}`;
+      return `the listed members belong to two clusters${seen}; see ${lostMajorityGuide}`;
     case 'founding':
       return `waiting for all members to found the cluster${seen}`;
     case 'agreement':
       return `all members are empty; waiting for ${undecided(options, answers)} to agree to found, as a member does unless its file has expired by its clock, or an existing cluster dials it`;
     case 'noMajority': {
-      const remedy = `start the members that have their data, and check their volumes; see ${recoveryGuide}`;
+      const remedy = `start the members that have their data, and check their volumes; see ${lostMajorityGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;
     }
     case 'mayNotFound': {
       const cause = `no member with data responds${seen}, and the right of the cluster file to found a cluster has ended`;
       const remedy = "start the members that have their data, and check their volumes and this machine's clock";
       const isNew = `if the cluster has never run, start over (${startOverGuide})`;
-      return `${cause}; ${isNew}; otherwise ${remedy}, or see ${recoveryGuide}`;
+      return `${cause}; ${isNew}; otherwise ${remedy}, or see ${lostMajorityGuide}`;
     }
   }
 }
