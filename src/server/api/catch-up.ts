@@ -164,8 +164,8 @@ export class CatchUp {
   }
 
   /**
-   * Whether an isolated member can receive the log again. A follower with a slow link still counts as cut off while it
-   * does, so being cut off is not enough to say no. It takes a hung disk here, or a broken link to the leader.
+   * Whether an isolated member can receive the log again. A follower with a slow link counts as cut off even while it
+   * receives the log. So a follower is unable only if its own disk hangs, or its link to the leader is broken.
    */
   #canCatchUp(): boolean {
     const { leader, isLeader } = this.#member.status();

@@ -102,8 +102,7 @@ export class LockMarkers implements Predecessor {
   async update(machine: StateMachine, waitLeftMs: number): Promise<void> {
     if (this.#markers.length === 0) return;
     const { changeCount } = machine.lessor;
-    // `onApplied` sees new locks, but only a search shows that they have ended. It is needed if the leases have
-    // changed.
+    // `onApplied` sees new locks, but only a search shows that they have ended. So search if the leases have changed.
     if (this.#searchedAt === undefined || (this.#heldTtlMs > 0 && this.#searchedAt !== changeCount)) {
       this.#heldTtlMs = findHeldTtlMs(machine, this.#heldTtlMs);
       this.#searchedAt = changeCount;

@@ -25,9 +25,8 @@ type PingState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' 
 export type ClientState = PingState | 'refused' | 'closedOrRefused';
 
 /**
- * A ping of one connection, shared by all of its leases that expired at about the same time. Its `state` is *pending*
- * while it is `unknown` and there is time left. After a bad result it stays *outstanding*, to see if the client
- * returns.
+ * A ping of one connection, shared by all of its leases that expired at about the same time. It is *pending* until it
+ * has a result or times out. It is *outstanding* until the client responds or its connection closes, however late.
  */
 export interface ClientPing {
   readonly liveness: ConnectionLiveness | undefined;
@@ -67,9 +66,7 @@ export class LostLeases {
   readonly #clock: HostClock;
   readonly #isAcknowledged: TcpCheck;
   readonly #isRemoved: (user: string) => boolean;
-  /**
-   * For each recent expiry, its last renewal and its ping. The index is the sequence number modulo `revocationsMax`.
-   */
+  /** The last renewal and the ping of each recent expiry, by its sequence number modulo `revocationsMax`. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
   readonly #pingsByRevocation: (ClientPing | undefined)[] = [];
   /** Outstanding pings, oldest first. */
