@@ -173,6 +173,15 @@ export function handleFollowerUnreachable(leadership: Leadership, member: Member
   progress.becomeProbe(progress.state === 'probe' ? progress.next : progress.match + 1);
 }
 
+/**
+ * A follower that has restarted serves nothing until it hears from the leader. The next periodic heartbeat may be a
+ * whole interval away, so it gets one as soon as it can be reached.
+ */
+export function handleFollowerReachable(raft: RaftState, leadership: Leadership, member: MemberId): void {
+  const progress = leadership.followers.get(member);
+  if (progress !== undefined) sendHeartbeat(raft, leadership, member, progress);
+}
+
 /** Returns the members that need a snapshot and can receive it, and marks their snapshots as in flight. */
 export function takeSnapshotsWanted(raft: RaftState, leadership: Leadership): MemberId[] {
   const wanted: MemberId[] = [];
