@@ -176,6 +176,7 @@ const closeMsMax = 1_000;
  * times as long.
  */
 const lockStreamsMax = 32;
+/** How many registrations may be starting at once. The others wait. */
 const startingRegistrationsMax = 128;
 
 // `checkMethods`, at the end of this file, wraps the public methods with checks of their arguments.
@@ -409,7 +410,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Like `lock`, but admits up to `limit` holders at a time. Rejects with `invalid_argument` if the name is in use with
+   * Like `lock`, but allows up to `limit` holders at a time. Rejects with `invalid_argument` if the name is in use with
    * another limit.
    * @example
    * await client.semaphore('exports', { limit: 3 }, ({ signal }) => runExport({ signal }));
@@ -566,6 +567,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
       const calls = this.#closingCalls;
       const revokes = idleLeases.map((ID) => calls.call('leaseRevoke', { ID }, { kind: 'once', isUrgent: true }));
       const cleaned = Promise.allSettled([deleteKeys(calls, keys, closeMsMax), ...revokes]).then(() => {});
+      // The simulated clock of a `TestCluster` must be advanced, or these calls would never end.
       await (this.clientContext.clock.advanceUntil?.(cleaned, closeMsMax) ?? cleaned);
     }
     this.#balancer.close();

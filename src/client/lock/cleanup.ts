@@ -1,7 +1,11 @@
 /**
- * Deletes a key from the queue of a lock or election after a cancelled wait or a release. A failed deletion is retried
- * in the background for as long as something else keeps the key's lease alive. If the request that creates a key got no
- * response, the key may still appear, so its deletion is repeated for a while.
+ * Deletes a key from the queue of a lock or election, after a release or a wait that ended early. Several locks can
+ * share a session, so its lease may be renewed for a long time, and a key that is left behind would block its lock for
+ * as long. That can happen in two ways:
+ *
+ * - The deletion fails. `#retry` repeats it in the background.
+ * - The request that creates the key got no response, and is applied after the deletion. `#recheck` deletes the key
+ *   again at growing intervals.
  * Invariants: V14 (unused locks are granted).
  */
 
@@ -82,7 +86,8 @@ export class Cleanup {
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
   async delete({ key, token, lastValue }: Deletion, settings: CallSettings, metadata?: Metadata): Promise<boolean> {
     if (token !== undefined && lastValue !== undefined) {
-      // A member that refuses this write may still accept the deletion. After an outage, both are tried again.
+      // The last value only explains the deletion, and a member that refuses this write (its disk is full, for example)
+      // may still accept the deletion. So only an outage fails the call here, and a retry then sends both again.
       await this.#context.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
         .catch((error: unknown) => {
@@ -100,8 +105,9 @@ export class Cleanup {
   }
 
   /**
-   * An implicit session gets no new users, and ends with the last of its others, so that the key expires. Until then no
-   * error is final, because the key would block its lock for as long as the session lasts.
+   * Repeats a failed deletion. If the client created the session (implicit-sessions.ts), it also keeps new locks from
+   * using that session, so that the lease ends after its present users and takes the key with it. While the session
+   * lasts, the key blocks its lock, so every error is retried, even one that seems permanent.
    */
   async #retry(removal: Removal, failure: unknown): Promise<void> {
     const { clock, closed } = this.#context;
@@ -109,7 +115,8 @@ export class Cleanup {
     handle.discard();
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
-    const shouldRetry = (error: unknown): boolean => handle.session.held() || (mayPass(error) && retriesLeft-- > 0);
+    const shouldRetry = (error: unknown): boolean =>
+      handle.session.held() || (isWorthRetrying(error) && retriesLeft-- > 0);
     const attempt = (): Promise<'done' | 'failed'> =>
       this.delete(removal, {}).then(
         () => 'done',
@@ -120,6 +127,7 @@ export class Cleanup {
     await this.#finish(removal, {});
   }
 
+  /** Runs once the key is deleted, or the retries have ended. */
   async #finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
     if (removal.createInDoubt) {
@@ -139,7 +147,10 @@ export class Cleanup {
   }
 }
 
-/** Writes last values and deletes the keys in parallel batches. Never rejects: leftovers expire with their leases. */
+/**
+ * Deletes the tracked keys when the client closes, after writing their last values. Never rejects: a key that remains
+ * expires with its lease.
+ */
 export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeoutMs: number): Promise<void> {
   const rewrites = keys.flatMap(({ key, token, lastValue }) =>
     token && lastValue ? [rewriteTxn(key, token, lastValue)] : [],
@@ -154,8 +165,8 @@ export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeou
   await Promise.allSettled(batches);
 }
 
-/** Whether to retry. That includes calls with an unknown result, and those that the caller's signal cancelled. */
-function mayPass(failure: unknown): boolean {
+/** Besides retryable errors, this includes calls with an unknown outcome, and those that the caller has cancelled. */
+function isWorthRetrying(failure: unknown): boolean {
   if (!(failure instanceof LeaseError) || failure.code === 'closed') return false;
   return failure.retryable || failure.mayHaveApplied || failure.code === 'cancelled';
 }

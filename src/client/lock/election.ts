@@ -118,7 +118,8 @@ export class Election {
         if (stop.aborted) return;
         throw error;
       }
-      // The body of a loop runs in the loop's own context, so this trace only shows the term's duration and its loss.
+      // `lead` traces its callback. The body of a loop over `campaign` runs in the caller's asynchronous context, which
+      // a trace cannot enclose. So this trace only spans the iteration, to show the term's duration and its loss.
       const iteration = Promise.withResolvers<void>();
       if (method === 'campaign') void this.#trace(term, () => iteration.promise);
       try {

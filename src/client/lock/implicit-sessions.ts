@@ -1,7 +1,8 @@
 /**
- * Provides the sessions of locks and elections whose caller supplies none: one for each TTL. After its last use, a
- * session's lease is kept for a few seconds, so that the next lock needs no grant. It is not renewed meanwhile, and so
- * does not keep the process running.
+ * Provides the sessions of locks and elections whose caller supplies none: one for each TTL. A session is *active*
+ * while any lock has a `SessionHandle` to it, and its lease is then renewed. After the last handle is released, it is
+ * *idle* for a few seconds, so that the next lock needs no grant, and then its lease is revoked. An idle lease is not
+ * renewed, and so does not keep the process running.
  */
 import { onAbort, unlessAborted } from '../abort.ts';
 import { inBackground } from '../background.ts';
@@ -27,14 +28,15 @@ export interface SessionHandle {
   /** Releases this reference. Idempotent; never rejects. */
   release(settings?: CallSettings): Promise<void>;
   /**
-   * Keeps later calls from using an implicit session, and revokes it after the last reference: its lease was not found,
-   * or has a key that must not outlast its users.
+   * Keeps later calls from using an implicit session, which is then revoked when its last reference is released. Call
+   * this if the lease was not found, or if it may have a key that could not be deleted.
    */
   discard(): void;
 }
 
 interface ActiveSession {
   readonly ttlMs: number;
+  /** Resolves when the lease is granted. `session` is set from then on. */
   readonly ready: Promise<Session>;
   readonly isReused: boolean;
   renewal: Promise<void> | undefined;
@@ -50,8 +52,8 @@ interface IdleLease {
 }
 
 /**
- * An idle lease is revoked when this much has passed since its last renewal. At half the TTL, the leader would write a
- * checkpoint for it.
+ * An idle lease is revoked when this part of its TTL has passed since its last renewal. Once half the TTL has passed,
+ * the leader writes the lease's remaining time to the log (a checkpoint), which would be wasted on an unused lease.
  */
 const idleTtlFraction = 0.4;
 const idleMsMax = 10_000;
@@ -96,7 +98,8 @@ export class ImplicitSessions {
     try {
       return this.#createHandle(entry, entry.session ?? (await unlessAborted(entry.ready, signal)));
     } catch (error) {
-      // If the lease is granted later and has no other user, it is revoked.
+      // The caller has stopped waiting, but the grant may still succeed. Its reference is released then, and the lease
+      // is revoked unless another caller uses it.
       const abandon = (session: Session): Promise<void> => {
         if (entry.refCount === 1) this.#forget(entry);
         return this.#release(entry, session);
@@ -125,7 +128,7 @@ export class ImplicitSessions {
     const ready = Promise.resolve(session);
     const entry: ActiveSession = { ttlMs, ready, isReused: true, renewal: undefined, session, refCount: 0 };
     if (elapsedMs(context.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
-      // A loss aborts the session's signal. After any other failure, the lease is still valid.
+      // A failure needs no handling. If the lease is gone, the session's signal aborts. Otherwise it is still valid.
       const onSettled = (): void => {
         entry.renewal = undefined;
       };
@@ -174,6 +177,7 @@ export class ImplicitSessions {
     if (entry.renewal !== undefined) entry.stopRenewal?.abort();
     const granted = session.lease.lastConfirmation;
     const idleMs = this.#remainingIdleMs(granted);
+    // Only a session that is neither discarded nor lost becomes idle.
     if (!this.#forget(entry) || !session.held() || idleMs <= 0) return await session.close(settings);
     const revokeTimer = this.#parts.context.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
     this.#idle.set(entry.ttlMs, { session, revokeTimer });

@@ -1,4 +1,9 @@
-/** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
+/**
+ * Acquires locks of every mode, with or without waiting, and runs callbacks under them. A call makes one request for
+ * each of its names. A request runs within a `Wait`, which enforces its timeout and signal, and repeats `#attempt`
+ * after an outage. Each attempt gets a session, and enters the lock's queue as a new `Candidate` (queue.ts). The key
+ * that it acquires becomes a `Held`.
+ */
 
 import { hostname } from 'node:os';
 import { Deadline } from '../deadline.ts';
@@ -77,15 +82,15 @@ interface LockRequest extends LockCall {
   readonly mode: Mode;
   /** Shared by all names of the call. Undefined if the wait is unlimited. */
   readonly deadline: Deadline | undefined;
-  /** Set while the call holds other names. */
+  /** Set while the call holds other names, which it must release if this request gives up its place (queue.ts). */
   readonly onGiveUp?: (() => void) | undefined;
 }
 
 /** A lock that is released sooner opens no watch on its key. The release shows whether the key was deleted. */
 const watchDelayMs = 250;
 /**
- * The requests that may be on their way into a queue. The others wait before any work is done for them, so that a burst
- * of them neither blocks the event loop nor delays the calls of the callbacks that are running.
+ * How many requests may be getting their session or writing their key at once. The others wait for a permit before any
+ * work is done for them, so that a burst neither blocks the event loop nor delays the calls of running callbacks.
  */
 const enteringMax = 128;
 
@@ -93,7 +98,7 @@ export class Locks {
   readonly #parts: QueueParts;
   readonly #sessions: ImplicitSessions;
   readonly #identity: Identity;
-  /** The value of a key without a label of its own. */
+  /** The value of the key of every request that has no `label` option. */
   readonly #value: Uint8Array;
   readonly #entering: Limiter;
 
@@ -143,6 +148,7 @@ export class Locks {
     if (maxHoldMs !== undefined) for (const lock of locks) lock.startMaxHold(maxHoldMs);
     if (callback === undefined) return held;
     const { context } = this.#parts;
+    // The scopes let a request that the callback makes see which locks the callback holds (own-lock-waits.ts).
     const scopes = locks.map(
       (lock): CallbackScope => ({ context, key: lock.acquired.key, isHolding: () => lock.held() }),
     );
@@ -213,6 +219,7 @@ export class Locks {
   async #attempt(request: LockRequest, wait: Wait): Promise<AcquiredKey | undefined> {
     const { queue, mode, options, onGiveUp } = request;
     if (!this.#entering.tryAcquire(1)) await this.#waitForPermit(wait);
+    // The permit is returned as soon as the key is written or the attempt fails, and not held during the wait.
     let isEntering = true;
     const onEntered = (hasResponse = true): void => {
       if (isEntering) this.#entering.release(1, hasResponse);
@@ -227,7 +234,8 @@ export class Locks {
       return await (request.isTry || request.deadline?.totalMs === 0 ? candidate.tryAcquire() : candidate.acquire());
     } catch (error) {
       onEntered(isResponse(error));
-      // Whoever revoked the idle lease did not mean this request.
+      // The request may have reused the lease of an earlier lock, which someone has revoked since. That revocation was
+      // not aimed at this request, so it starts again with another lease.
       if (candidate?.reliesOnIdleLease !== true || !hasCode(error, 'lease_lost')) throw error;
       return await this.#attempt(request, wait);
     }
@@ -248,8 +256,11 @@ function isOneName(names: KeyLike | readonly string[]): names is KeyLike {
 }
 
 function waitOptionsOf({ isTry, deadline, subject, options: { signal } }: LockRequest): WaitOptions {
-  // Each request of a single attempt gets the client's timeout.
-  if (deadline === undefined ? isTry : deadline.totalMs === 0) return { signal, subject, fails: 'always' };
+  // A `tryLock` without a timeout, or any call with a timeout of 0, fails at the first error. The client's default
+  // timeout bounds each of its RPCs.
+  const isSingleAttempt = deadline === undefined ? isTry : deadline.totalMs === 0;
+  if (isSingleAttempt) return { signal, subject, fails: 'always' };
+  // Without a timeout or a signal, nothing would end the wait of a client whose endpoints are wrong.
   const fails = signal === undefined && deadline === undefined ? 'ifUnreached' : undefined;
   return { signal, subject, fails, deadline: Number.isFinite(deadline?.totalMs) ? deadline : undefined };
 }

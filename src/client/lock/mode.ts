@@ -1,7 +1,7 @@
 /**
  * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create
- * revision. A key is admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them
- * than the mode's capacity. The set of older keys can only shrink, so an admitted key stays admitted.
+ * revision. A key holds the lock when all older keys have its mode, and there are fewer of them than the mode's
+ * capacity. The set of older keys can only shrink, so a key that holds the lock does so until it is deleted.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other).
  */
 import { invalidArgument } from '../errors.ts';
@@ -62,7 +62,7 @@ export interface Predecessors {
 }
 
 /**
- * Returns keys of which one must be deleted before the waiter is admitted; undefined if it is admitted. Keys of its own
+ * Returns keys of which one must be deleted before the waiter holds the lock; undefined if it does. Keys of its own
  * mode are checked first: otherwise all semaphore waiters behind an exclusive holder would watch the holder's key, and
  * wake together.
  */

@@ -1,4 +1,4 @@
-/** Finds the requests that wait for a lock whose callback made them, and that therefore can never be admitted. */
+/** Finds the requests that wait for a lock whose callback made them, and that therefore can never acquire it. */
 
 import type { ClientContext } from '../context.ts';
 import { escapeControls } from '../listing/escape.ts';
@@ -13,7 +13,7 @@ import { isDirectlyUnder, type QueueKey, tagRange } from './queue-txns.ts';
 export const callbackGraceMs = 5_000;
 
 export interface OwnLockWait {
-  /** Returns the reason if the request cannot be admitted while its callback runs. */
+  /** Returns the reason if the request cannot get the lock while its callback runs. */
   explain(): string | undefined;
   close(): void;
 }

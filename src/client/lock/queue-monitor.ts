@@ -1,13 +1,13 @@
 /**
- * Tells the waiters of one client in one lock's queue when they hold the lock (docs/internals/client.md). Keys are
- * admitted in order, so only the client's oldest waiter determines what is read and watched.
+ * Tells the waiters of one client in one lock's queue when they hold the lock (docs/internals/client.md). Keys get
+ * the lock in order, so only the client's oldest waiter determines what is read and watched.
  *
  * If every waiting client watched the whole queue, each release would cost an event per client. If each watched only
  * the key ahead of it, every hand-off would need a further read. So the monitor works in *cycles*. Each begins with a
  * linearizable read of the front of the queue, and then waits in one of two ways:
  *
  * - Near the front, one watch on the whole queue keeps that list exact. The event that removes a waiter's last blocker
- *   admits it, with no further call.
+ *   hands the lock over to it, with no further call.
  * - Far from the front, it watches a few keys some places ahead. When one is deleted, the next cycle begins.
  *
  * Whenever the monitor may have missed something, it ends the cycle, and so reads again.
@@ -82,7 +82,7 @@ export class QueueMonitors {
     return this.#monitors.size > 0 && this.#monitors.has(keyId(queue.key));
   }
 
-  /** Call `waitForAdmission` on the result at once. */
+  /** Call `waitForLock` on the result at once. */
   of(queue: WireRange): QueueMonitor {
     const id = keyId(queue.key);
     const monitor = this.#monitors.get(id) ?? new QueueMonitor(this.#parts, queue, () => this.#monitors.delete(id));
@@ -108,7 +108,7 @@ export class QueueMonitor {
   /** In a far cycle, the oldest waiter's key and those just ahead of it, oldest first. */
   #nearest: readonly Uint8Array[] = [];
   /**
-   * How many more keys the next read lists. Any number of readers can hold a lock, so a waiter can be admitted although
+   * How many more keys the next read lists. Any number of readers can hold a lock, so a waiter can hold it although
    * its key lies beyond `#front`. Each such waiter would take a cycle of its own, so the list then grows quickly.
    */
   #extraLength = 0;
@@ -122,7 +122,7 @@ export class QueueMonitor {
   }
 
   /** Rejects with the signal's reason, with `lease_lost` if the key is deleted, or with a permanent error. */
-  waitForAdmission(request: QueuedRequest, signal: AbortSignal): Promise<Revisions> {
+  waitForLock(request: QueuedRequest, signal: AbortSignal): Promise<Revisions> {
     return new Promise((resolve, reject) => {
       const id = this.#id(request.key);
       const waiter: Waiter = { ...request, id, resolve, reject, unsubscribe: () => {}, ownWatch: undefined };
@@ -200,7 +200,7 @@ export class QueueMonitor {
     if (this.#cycle !== cycle) return;
     cycle.revision = view.front.revision;
     this.#setFront(view.front);
-    const near = this.#admitAtFront(cycle.revision);
+    const near = this.#handOverAtFront(cycle.revision);
     if (near === undefined) await this.#followOldest(cycle, view);
     else await this.#followFront(cycle, near);
   }
@@ -211,9 +211,9 @@ export class QueueMonitor {
     if (view.own === undefined) return this.#fail(oldest, keyDeletedError());
     const blockers = findBlockers(oldest.mode, view);
     if (blockers === undefined) {
-      // It holds the lock. If `#admitAtFront` has not admitted it already, its key lies beyond the list.
+      // It holds the lock. If it is still a waiter, `#handOverAtFront` has missed it, so its key lies beyond the list.
       if (this.#waiters.has(oldest.id)) this.#extraLength = 2 * view.front.kvs.length;
-      return this.#admit(oldest, view.own);
+      return this.#handOver(oldest, view.own);
     }
     this.#extraLength = 0;
     // If it has left during the read, or an older waiter has joined, these are the wrong keys to watch.
@@ -252,10 +252,10 @@ export class QueueMonitor {
   }
 
   /**
-   * Admits this client's waiters that hold the lock at `revision`, and returns its next one if that is near the front.
-   * The holders are the first key, and those directly behind it that have its mode, up to the mode's capacity.
+   * Hands the lock over to this client's waiters that are holders at `revision`, and returns its next waiter if that is
+   * near the front. The holders are the first key, and those directly behind it with its mode, up to the capacity.
    */
-  #admitAtFront(revision: bigint): Waiter | undefined {
+  #handOverAtFront(revision: bigint): Waiter | undefined {
     let [holderCount, waitingCount] = [0, 0];
     let holdersTag = '';
     for (const [id, { key, createRevision, modRevision }] of this.#front) {
@@ -264,7 +264,7 @@ export class QueueMonitor {
       const waiter = this.#waiters.get(id);
       if (waiter?.token === createRevision) {
         if (!isHolder) return waitingCount < nearDistance(waiter.mode) ? waiter : undefined;
-        this.#admit(waiter, { token: createRevision, modRevision, revision });
+        this.#handOver(waiter, { token: createRevision, modRevision, revision });
       }
       if (isHolder) [holderCount, holdersTag] = [holderCount + 1, tag];
       else waitingCount++;
@@ -276,12 +276,13 @@ export class QueueMonitor {
   async #followFront(cycle: Cycle, next: Waiter): Promise<void> {
     cycle.phase = 'near';
     this.#extraLength = 0;
-    // The waiter's own key is checked too. If that goes unnoticed, the client's next waiter may never be examined.
+    // The waiter's own key is among those checked. If its deletion went unnoticed, this cycle would keep waiting for
+    // that waiter, and never examine the client's next one.
     const blockers = [...this.#front.values()].filter((kv) => kv.createRevision <= next.token).map((kv) => kv.key);
     this.#checkBlockers(cycle, blockers);
     const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, cycle.revision, cycle.stop.signal);
     // One revocation can delete a holder's key and then a waiter's. Between those two events, the waiter would seem to
-    // hold the lock. A batch ends with a whole revision, so waiters are admitted only at the end of one.
+    // hold the lock. A batch of events ends with a whole revision, so the lock is handed over only at the end of one.
     for (
       let events = await watch.batch();
       events !== undefined && this.#cycle === cycle;
@@ -295,7 +296,7 @@ export class QueueMonitor {
         const waiter = this.#waiters.get(id);
         if (waiter !== undefined && event.revision > waiter.token) this.#fail(waiter, keyDeletedError());
       }
-      if (this.#admitAtFront((events.at(-1) as WatchEvent).revision) === undefined) return;
+      if (this.#handOverAtFront((events.at(-1) as WatchEvent).revision) === undefined) return;
     }
   }
 
@@ -339,7 +340,7 @@ export class QueueMonitor {
     return new Watch(this.#parts.watchPool, range, { from: afterRevision + 1n, only: 'delete', signal });
   }
 
-  #admit(waiter: Waiter, revisions: Revisions): void {
+  #handOver(waiter: Waiter, revisions: Revisions): void {
     this.#remove(waiter);
     waiter.resolve(revisions);
   }

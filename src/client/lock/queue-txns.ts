@@ -1,7 +1,12 @@
 /**
  * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys `<name>/<lease>` form a queue ordered by
- * create revision, which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see
- * `Mode`). This file builds the transactions that enter and leave a queue, and reads their responses.
+ * create revision, which is also a holder's fencing token. This file builds the transactions that enter and leave a
+ * queue, and reads their responses.
+ *
+ * A *candidate* is a holder or a waiter. Read locks and semaphores put the *tag* of their mode (mode.ts) before the
+ * lease, as in `jobs/shared:…` and `jobs/limit:3:…`, so the keys of one mode form a range. The range of `jobs/` can
+ * also have keys that are no candidates: data, or the lock `jobs/nightly`. A transaction's compares and counts cannot
+ * tell those apart, so the caller sometimes needs a further step.
  */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
@@ -20,7 +25,7 @@ type TxnResponse = ResponseOf<'txn'>;
 /** Operations per batched transaction; the default of `--max-txn-ops` is 128. */
 export const txnOpsMax = 64;
 
-/** A queue's range and the mode and full key of one candidate, which is a holder of the lock or a waiter. */
+/** A queue's range, and the mode and full key of one candidate. */
 export interface QueueKey {
   readonly queue: WireRange;
   readonly mode: Mode;
@@ -66,10 +71,12 @@ export function subtractRange(inner: WireRange, outer: WireRange): readonly Wire
   ];
 }
 
+/** The ranges of the keys with another mode. An exclusive lock has none, because it treats all keys alike. */
 export function otherModeRanges({ queue, mode }: QueueKey): readonly WireRange[] {
   return mode === exclusive ? [] : subtractRange(tagRange(queue, mode.tag), queue);
 }
 
+/** For a semaphore, the ranges of the semaphores with the same name and another limit. */
 function otherLimitRanges({ queue, mode }: QueueKey): readonly WireRange[] {
   return mode.tag.startsWith(semaphoreTag)
     ? subtractRange(tagRange(queue, mode.tag), tagRange(queue, semaphoreTag))
@@ -86,21 +93,25 @@ export interface Revisions {
 }
 
 /**
+ * When `enterTxn` writes the candidate's key:
  * - `ifFree`: unless another key excludes the candidate. A full semaphore is still entered, because a transaction
  *   cannot compare counts.
  * - `ifSameLimit`: unless the candidate is a semaphore, and one with another limit is queued.
- * - `behindWaiter`: the same, but the candidate expects to wait, so the keys are not counted.
+ * - `behindWaiter`: like `ifSameLimit`, but the candidate expects to wait, so the transaction does not count the keys.
  * - `always`.
  */
 export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'behindWaiter' | 'always';
 
-/** `taken`: a candidate is in the way. `undecided`: the key that was found is none, but others may be. */
-export type Refusal = 'taken' | 'undecided';
-
-export interface Entry extends Revisions {
-  /** True if the response proves that the candidate holds the lock. If false, a read of the queue decides. */
-  readonly admitted: boolean;
-}
+/** The result of `enterTxn`. */
+export type Entry =
+  /** The key exists, and the response proves that it holds the lock. */
+  | (Revisions & { readonly type: 'holding' })
+  /** The key exists. Only a read of the queue shows whether it holds the lock. */
+  | (Revisions & { readonly type: 'queued' })
+  /** No key was written, because another candidate is in the way. */
+  | { readonly type: 'taken' }
+  /** No key was written. The keys in the response are no candidates, but it has only the first of each range. */
+  | { readonly type: 'undecided' };
 
 /** The ranges that must be empty for the candidate to enter. */
 function excludingRanges(candidate: QueueKey, when: EntryCondition): readonly WireRange[] {
@@ -117,9 +128,10 @@ export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, 
   const { queue, mode, key } = candidate;
   const excluding = excludingRanges(candidate, when);
   const counted = when === 'behindWaiter' ? [] : mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
+  // The keys of another limit come first, so that `parseEntry` reports that conflict whatever else is in the way.
   const sampled = when === 'ifFree' ? [...otherLimitRanges(candidate), ...excluding] : excluding;
   return {
-    // A compare on a range holds if it does for every key in it.
+    // A compare on a range must hold for every key in it, so a create revision of 0 means that the range is empty.
     compare: [{ key }, ...excluding].map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
     success: [
       { requestPut: { key, value, lease } },
@@ -134,23 +146,25 @@ export function toRangeOp(requestRange: Range): { readonly requestRange: Range }
 }
 
 /** Reads the response to `enterTxn`. Throws `invalid_argument` if another limit is in use. */
-export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | Refusal {
+export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
   const { revision } = getHeader(response);
   if (response.succeeded) {
-    return { token: revision, modRevision: revision, revision, admitted: allFit(candidate.mode, response) };
+    const type = allFit(candidate.mode, response) ? 'holding' : 'queued';
+    return { type, token: revision, modRevision: revision, revision };
   }
+  // If the candidate's own key exists, an earlier attempt has written it, and its response was lost.
   const own = firstKv(response, 0);
-  if (own !== undefined) return { token: own.createRevision, modRevision: own.modRevision, revision, admitted: false };
+  if (own !== undefined) return { type: 'queued', token: own.createRevision, modRevision: own.modRevision, revision };
   const { queue, mode } = candidate;
   const found = response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
   const other = found.find((kv) => isCandidate(queue, kv));
-  if (other === undefined) return 'undecided';
+  if (other === undefined) return { type: 'undecided' };
   const isSemaphore = hasPrefix(other.key, tagRange(queue, semaphoreTag).key);
   if (isSemaphore && mode.tag.startsWith(semaphoreTag)) throw limitConflictError(candidate, other.key);
-  return 'taken';
+  return { type: 'taken' };
 }
 
-/** Whether all keys under the name have this mode and can hold it together. */
+/** Whether the counts of `enterTxn` show that all keys under the name have this mode, and can hold it together. */
 function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
   const counts = responses.slice(1).map(({ responseRange }) => Number(responseRange?.count));
   return counts.length > 0 && counts.every((count) => count === counts[0] && count <= capacity);

@@ -1,6 +1,10 @@
 /**
- * A place in the queue of a lock or an election. A candidate writes its key, and is *admitted*, that is, holds the
- * lock, either by the response to that write or later by its `QueueMonitor`. A wait that ends early deletes its key.
+ * A place in the queue of a lock or an election. A *candidate* takes three steps:
+ *
+ * 1. It enters the queue with a transaction that writes its key (queue-txns.ts). If the lock is free, the response
+ *    usually proves that the candidate holds it.
+ * 2. Otherwise it waits until its `QueueMonitor` hands the lock over.
+ * 3. It returns an `AcquiredKey`. If the wait ends early instead, it leaves the queue by deleting its key.
  *
  * A candidate may be unable to read its queue while its lease is still renewed. Its key would then reach the front
  * unnoticed, and block all others. So such a candidate *gives up*: it deletes its key, and its caller tries again with
@@ -29,7 +33,6 @@ import {
   enterTxn,
   parseEntry,
   type QueueKey,
-  type Refusal,
   type Revisions,
 } from './queue-txns.ts';
 import { claimSlot } from './slot.ts';
@@ -45,14 +48,14 @@ export interface QueueParts {
   readonly ownLockWaits: OwnLockWaits;
 }
 
-/** An admitted key, which its holder must eventually delete. */
+/** A key that holds the lock. Its holder must eventually delete it. */
 export interface AcquiredKey extends Revisions {
   /** The key, including the client's namespace. */
   readonly key: Uint8Array;
   /** An unanswered request to create the key may still arrive, and create it again after its deletion. */
   readonly createInDoubt: boolean;
   readonly handle: SessionHandle;
-  /** Set if the holder of a semaphore has asked for it. */
+  /** The holder's number in a semaphore (slot.ts), if it has asked for one. */
   readonly slot: number | undefined;
 }
 
@@ -60,9 +63,9 @@ export interface CandidateOptions {
   readonly queue: WireRange;
   readonly mode: Mode;
   readonly value: Uint8Array;
-  /** Whether it claims a slot of its semaphore once it is admitted. */
+  /** Whether it claims a slot of its semaphore once it holds the lock. */
   readonly claimsSlot?: boolean;
-  /** Passed on to the `AcquiredKey`, or released if the candidate is not admitted. */
+  /** The session of the key. It is passed on to the `AcquiredKey`, or released if the lock is not acquired. */
   readonly handle: SessionHandle;
   /** Called when the request to enter the queue has got its response. */
   readonly onEntered?: () => void;
@@ -82,9 +85,9 @@ export class Candidate {
   readonly #onGiveUp: (() => void) | undefined;
   /** A request to create the key got no response, and may still be applied. */
   #createInDoubt = false;
-  #queued = false;
+  #hasEntered = false;
   #slot: number | undefined;
-  /** Aborts when the wait or the session ends, or the candidate has not learned its position for too long. */
+  /** Aborts when the wait or the session ends, or the candidate gives up. */
   readonly #stop = new AbortController();
   #monitor: QueueMonitor | undefined;
   #giveUpTimer: Timer | undefined;
@@ -105,50 +108,52 @@ export class Candidate {
    * Whether it reuses an idle lease (implicit-sessions.ts) that may have been revoked, and has put no key under it yet.
    */
   get reliesOnIdleLease(): boolean {
-    return this.#handle.isReused === true && !this.#queued;
+    return this.#handle.isReused === true && !this.#hasEntered;
   }
 
-  /** Enters the queue and waits until it is admitted. */
+  /** Enters the queue, and waits until it holds the lock. */
   async acquire(): Promise<AcquiredKey> {
-    const admitted = await this.#underSession(async (signal) => {
+    const revisions = await this.#underSession(async (signal) => {
+      // Both conditions keep a semaphore out of a queue that has another limit, and always hold for other modes.
       const isBehindWaiter = this.#parts.monitors.hasWaiters(this.#queueKey.queue);
-      // Both conditions keep a semaphore out of a queue that has another limit. Any key in the compared range fails
-      // them, even one that is no candidate's. If only such keys were found (`undecided`), this enters without a
-      // condition.
       let entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'ifSameLimit', signal);
-      if (entry === 'undecided') entry = await this.#enter('always', signal);
-      if (typeof entry === 'string') throw new LeaseError('internal', 'the queue was not entered');
-      return entry.admitted ? entry : await this.#waitForAdmission(entry.token, signal);
+      // Data under the lock's name can fail the condition too. It must not keep the candidate out for ever.
+      if (entry.type === 'undecided') entry = await this.#enter('always', signal);
+      if (entry.type === 'holding') return entry;
+      if (entry.type === 'queued') return await this.#waitForLock(entry.token, signal);
+      throw new LeaseError('internal', 'the queue was not entered');
     });
-    return this.#complete(admitted);
+    return this.#complete(revisions);
   }
 
   /** Like `acquire`, but resolves to undefined instead of waiting for other keys. */
   async tryAcquire(): Promise<AcquiredKey | undefined> {
-    const admitted = await this.#underSession(async (signal) => {
+    const revisions = await this.#underSession(async (signal) => {
       const isFree = (view: QueueView): boolean => findBlockers(this.#queueKey.mode, view) === undefined;
       let entry = await this.#enter('ifFree', signal);
-      // `undecided`: the keys found in the way are no candidates, but others may be. A key that enters only to leave
-      // again could make another client's try fail, so this enters only if a read shows that the lock is free.
-      if (entry === 'undecided' && isFree(await this.#read(undefined, signal))) {
+      // Data under the lock's name has failed the condition, so the lock may be free or not. A key that enters only to
+      // leave again could make another client's try fail. So this first reads the queue, and then enters as `acquire`
+      // does if the lock is free.
+      if (entry.type === 'undecided' && isFree(await this.#read(undefined, signal))) {
         entry = await this.#enter('ifSameLimit', signal);
-        if (entry === 'undecided') entry = await this.#enter('always', signal);
+        if (entry.type === 'undecided') entry = await this.#enter('always', signal);
       }
-      if (typeof entry === 'string') return undefined;
-      if (entry.admitted) return entry;
+      if (entry.type === 'holding') return entry;
+      if (entry.type !== 'queued') return undefined;
       const view = await this.#read(entry.token, signal);
       if (view.own === undefined) throw keyDeletedError();
       return isFree(view) ? view.own : undefined;
     });
-    if (admitted !== undefined) return this.#complete(admitted);
+    if (revisions !== undefined) return this.#complete(revisions);
     // Awaited, so that the caller's next attempt does not queue behind this one.
     await unlessAborted(this.#leave(), this.#wait.signal);
     return undefined;
   }
 
   /**
-   * Runs `action`, which resolves to the key's revisions if it is admitted, until the wait or the session ends, or the
-   * candidate gives up. Leaves the queue if it fails.
+   * Runs `action` with a signal that aborts when the wait or the session ends, or the candidate gives up. If `action`
+   * acquires the lock, it resolves to the key's revisions, and this does what remains before the caller may use the
+   * lock. Leaves the queue after any failure.
    */
   async #underSession<T extends Revisions | undefined>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { session, renewal } = this.#handle;
@@ -212,6 +217,7 @@ export class Candidate {
     return replaceable ? withFlags(error, { retryable: true }) : error;
   }
 
+  /** Returns the acquired key, unless the wait or the session has ended in the meantime. */
   #complete({ token, modRevision, revision }: Revisions): AcquiredKey {
     const handle = this.#handle;
     const { key } = this.#queueKey;
@@ -220,6 +226,7 @@ export class Candidate {
       void this.#leave();
       throw lostError(ended);
     }
+    // From now on the key protects running work, so closing the client must not delete it.
     this.#parts.cleanup.untrack(key);
     return { key, token, modRevision, revision, createInDoubt: this.#createInDoubt, handle, slot: this.#slot };
   }
@@ -233,15 +240,16 @@ export class Candidate {
       createInDoubt: this.#createInDoubt,
       handle: this.#handle,
     };
-    if (this.#queued || removal.createInDoubt) await cleanup.remove(removal).catch(() => {});
+    if (this.#hasEntered || removal.createInDoubt) await cleanup.remove(removal).catch(() => {});
     else {
       cleanup.untrack(removal.key);
       await this.#handle.release();
     }
   }
 
-  async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry | Refusal> {
+  async #enter(when: EntryCondition, signal: AbortSignal): Promise<Entry> {
     const { context, cleanup } = this.#parts;
+    // Once a request is sent, the key may exist, and must be deleted if the client closes or the candidate gives up.
     const onAttempt = (inDoubt: boolean): void => {
       this.#createInDoubt ||= inDoubt;
       cleanup.track(this.#queueKey.key);
@@ -258,23 +266,25 @@ export class Candidate {
     );
     this.#onEntered?.();
     const entry = parseEntry(this.#queueKey, response);
-    this.#queued = typeof entry !== 'string';
+    this.#hasEntered = entry.type === 'holding' || entry.type === 'queued';
     return entry;
   }
 
-  async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
+  async #waitForLock(token: bigint, signal: AbortSignal): Promise<Revisions> {
     const { monitors, ownLockWaits } = this.#parts;
     const queueKey = this.#queueKey;
     const wait = this.#wait;
     const monitor = monitors.of(queueKey.queue);
+    // If the callback of a lock requests that lock again, it would wait for itself (own-lock-waits.ts).
     const ownLockWait = ownLockWaits.open(queueKey, monitor, (reason) =>
       this.#stop.abort(invalidArgument(`${wait.subject} would wait forever: ${reason}`)),
     );
     this.#monitor = monitor;
+    // The candidate now has a place to lose, so an alarm of the cluster no longer ends its wait.
     wait.outlastsAlarms = true;
     wait.blockedBy = () => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders();
     try {
-      return await monitor.waitForAdmission({ ...queueKey, token, subject: wait.subject }, signal);
+      return await monitor.waitForLock({ ...queueKey, token, subject: wait.subject }, signal);
     } finally {
       ownLockWait?.close();
     }

@@ -1,11 +1,12 @@
 /**
- * Gives an admitted holder of a semaphore a number that no other holder has. The holder writes a number into its own
- * key, and keeps it if no other key has it then. Of two holders that write the same number, at least the later one sees
- * the other. The claim ends with the key, and is ignored by holders that need no slot.
+ * Gives a holder of a semaphore a *slot*: a number below the limit that no other holder has. The holder *claims* a slot
+ * by writing the number into its own key, and keeps it if no other key has that number then. Of two holders that write
+ * the same number, at least the later one sees the other, and tries again. The claim ends when the key is deleted.
  *
- * To read every holder for that would make n holders cost n². Each claim therefore also notes which slots were free at
- * some revision. The next holder starts from the newest note, and reads only the keys that were written since. All
- * holders are read only if no note is at hand, or its slots are used up.
+ * If each holder read all the others, n holders would cost n² reads of keys. So each claim also stores a *note*
+ * (free-slots.ts), such as "slots 7 to 99 were free at revision 50". The next holder starts from the newest note, and
+ * reads only the keys that were written since. It reads all holders only if it finds no note, or the note has no slot
+ * left.
  * Invariants: F8 (semaphores respect their limit, and their slots are unique).
  */
 import type { KeyValue } from '../../proto/generated/messages.ts';
@@ -28,24 +29,25 @@ interface Holder extends QueueKey, Revisions {
   readonly value: Uint8Array;
 }
 
+/** What the transaction that writes a claim has read. */
 interface Written {
   readonly own: KeyValue;
-  /** Those of the other holders. */
+  /** The slots that other holders have claimed since the note. */
   readonly claims: readonly number[];
   readonly revision: bigint;
 }
 
 const read = { kind: 'read', isUrgent: true } as const;
-/** Enough for the holder's own key, the last claim, and a key from before its note. */
+/** Usually enough: the holder's own key, the last claim, and a key from before that claim's note. */
 const recentKeysMin = 4;
 const lastWrittenFirst = sortFields({ by: 'modRevision', order: 'descending' });
 
-/** For each client, the end of its last claim in each semaphore. None rejects. */
+/** For each client and semaphore, a promise that resolves when the client's last claim has succeeded or failed. */
 const lastClaims = new WeakMap<ClientContext, Map<string, Promise<unknown>>>();
 
 /**
- * Rejects with `lease_lost` if the key is deleted. A client's claims in one semaphore take turns, or those of a burst
- * would collide, and each would read all the others.
+ * Returns the holder's slot. Rejects with `lease_lost` if its key is deleted. Claims that a client made at the same
+ * time would all pick the same slot, and each would read all the others. So its claims in one semaphore take turns.
  */
 export async function claimSlot(
   context: ClientContext,
@@ -79,7 +81,8 @@ class Claim {
   async run(): Promise<number> {
     let { modRevision } = this.#holder;
     let free = await this.#readRecent();
-    // The lowest slot keeps the note short. After a collision, the choice is random, so that the rivals part.
+    // The slot is a random one of the `spread` lowest that are free. The first try takes the lowest, which keeps the
+    // note short. Each collision widens the choice, so that the same holders are unlikely to collide again.
     for (let spread = 1; ;) {
       const slot = free && pickSlot(free, spread, this.#context.clock.random());
       if (free === undefined || slot === undefined) {
@@ -94,7 +97,10 @@ class Claim {
     }
   }
 
-  /** Reads back to the newest note. Returns undefined if there is none, or to read all holders costs less. */
+  /**
+   * Reads more and more of the most recently written keys, until they include a note and every key written since that
+   * note's revision. Returns undefined once reading all holders would cost less.
+   */
   async #readRecent(): Promise<FreeSlots | undefined> {
     const { queue, mode } = this.#holder;
     for (let limit = recentKeysMin; limit < mode.capacity; limit *= 8) {
@@ -113,7 +119,8 @@ class Claim {
   }
 
   async #readAll(): Promise<FreeSlots> {
-    // With its own mode, the read would also return the keys before the holder, which are among the front.
+    // The holders are the first `capacity` keys of the queue. For a semaphore, `readQueue` would also list as many keys
+    // just ahead of this one, and so read them twice. For an exclusive lock, it lists only a few of those.
     const candidate = { ...this.#holder, mode: exclusive };
     const { capacity } = this.#holder.mode;
     const { own, front } = await this.#retry((signal) => readQueue(this.#context, candidate, capacity, signal));
@@ -135,6 +142,7 @@ class Claim {
     const response = await this.#retry((signal) =>
       this.#context.calls.call('txn', txn, { kind: 'repeatable' }, { signal }),
     );
+    // The read of the holder's key follows the put, if that was made.
     const own = firstKv(response, Number(response.succeeded));
     if (own?.createRevision !== token) throw keyDeletedError();
     const claims = this.#claims(response.responses.at(-1)?.responseRange?.kvs ?? []);

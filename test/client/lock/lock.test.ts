@@ -384,7 +384,7 @@ describe('an abandoned wait', () => {
     const connect = grpcConnect({ pingMs: 5_000 });
     const client = fixture.client({
       clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs },
-      // The pause begins when the deletion that admits the waiter has arrived.
+      // The pause begins when the deletion that hands the lock over has arrived.
       connect: (endpoint) => {
         const channel = connect(endpoint);
         const stream = channel.stream.bind(channel);

@@ -35,7 +35,7 @@ async function enqueueAll(fixture: LockFixture, name: string, requests: readonly
 }
 
 export function testLockModes(fixture: () => LockFixture): void {
-  test('a semaphore admits the next waiter whichever holder releases', async () => {
+  test('a semaphore passes to the next waiter whichever holder releases', async () => {
     const queue = await enqueueAll(fixture(), 'any', [2, 2, 2, 2, 2, 2, 2]);
     await queue.expectHolders(0, 1);
     for (const [released, ...holders] of [
@@ -50,7 +50,7 @@ export function testLockModes(fixture: () => LockFixture): void {
     }
   });
 
-  test('a large semaphore admits waiters in order', async () => {
+  test('a large semaphore passes to its waiters in order', async () => {
     const queue = await enqueueAll(fixture(), 'large', Array(18).fill(16));
     const all = [...Array(18).keys()];
     await queue.expectHolders(...all.slice(0, 16));

@@ -63,14 +63,14 @@ describe.each(Object.entries(workloads))('%s', (label, workload) => {
       await clients[0].put('key', '');
       const writeMs = clock.monotonicMs() - startMs;
       await Promise.all([release(gate), ...waits]);
-      // Readers that wait far from the front are admitted by a read.
+      // Readers that wait far from the front get the lock by a read.
       const readMs = clientCount > 1 && label.includes('readers') ? writeMs : 0;
       expect(Math.max(...handOffsMs)).toBeLessThan(writeMs + readMs + delayMs);
     });
   });
 });
 
-test('10,000 readers that are admitted together take few reads', () =>
+test('10,000 readers that get the lock together take few reads', () =>
   simulated(async ({ cluster, client, other }) => {
     const writer = await other.lock('job');
     const readers = Promise.all(Array.from({ length: 10_000 }, () => client.readLock('job')));

@@ -122,7 +122,7 @@ export const clientMutants: readonly Mutant[] = [
       edit(
         monitor,
         'this.#front.delete(id);',
-        'this.#front.delete(id);\n        this.#admit(next, { ...next, ...event, modRevision: next.token });',
+        'this.#front.delete(id);\n        this.#handOver(next, { ...next, ...event, modRevision: next.token });',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
@@ -137,14 +137,14 @@ export const clientMutants: readonly Mutant[] = [
   },
   {
     id: 'H12',
-    what: 'a semaphore admits one waiter too many',
+    what: 'a semaphore is handed over to one waiter too many',
     edits: [edit(monitor, 'holderCount < capacity)', 'holderCount < capacity + Number(capacity > 1))')],
     caughtBy: ['F8'],
     searches,
   },
   {
     id: 'H13',
-    what: 'a full semaphore admits a new request at once',
+    what: 'a new request acquires a full semaphore at once',
     edits: [edit('src/client/lock/queue-txns.ts', 'count <= capacity', 'count <= capacity + Number(capacity > 1)')],
     caughtBy: ['F8'],
     searches,
@@ -173,7 +173,9 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H17',
     what: 'a key is left in its queue after a permanent error, although another lock keeps its lease alive',
-    edits: [edit(cleanup, '    let retriesLeft =', '    if (!mayPass(failure)) return;\n    let retriesLeft =')],
+    edits: [
+      edit(cleanup, '    let retriesLeft =', '    if (!isWorthRetrying(failure)) return;\n    let retriesLeft ='),
+    ],
     caughtBy: ['V14'],
     searches: ['scenario:locks-in-corrupt-alarm'],
   },
@@ -219,9 +221,13 @@ export const clientMutants: readonly Mutant[] = [
   },
   {
     id: 'H22',
-    what: 'a waiter is admitted before all deletions of a revision are applied',
+    what: 'a waiter gets the lock before all deletions of a revision are applied',
     edits: [
-      edit(monitor, 'this.#front.delete(id);', 'this.#front.delete(id);\n        this.#admitAtFront(event.revision);'),
+      edit(
+        monitor,
+        'this.#front.delete(id);',
+        'this.#front.delete(id);\n        this.#handOverAtFront(event.revision);',
+      ),
     ],
     caughtBy: ['F3', 'F8', 'F9'],
     searches: busySearches,
