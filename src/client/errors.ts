@@ -110,9 +110,9 @@ interface ErrorMapping {
 
 /** etcd's text for a call that lacks a required token. */
 const emptyUserMessage = 'user name is empty';
-/** leasehold's text for a team's file that has been withdrawn. No permission would help. */
+/** leasehold's text for a client whose team's cluster file has been withdrawn. Granting a permission would not help. */
 export const withdrawnText = 'file is no longer valid';
-/** leasehold's text for a lock, or another key with a lease, that every member rejects for a time. */
+/** leasehold's text while it rejects locks, and other keys with a lease, after a recovery that has lost history. */
 const recoveryWaitText = 'wait after a recovery';
 /** etcd's text for a call that only a voting member serves. */
 export const learnerText = 'rpc not supported for learner';

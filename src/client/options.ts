@@ -72,7 +72,10 @@ export const clientOptions =
   'endpoints, clusterFile, tls, auth, namespace, label, timeout, prefer, discover, ' +
   'ping, pingTimeout, connectTimeout, maxBlocked, clock, connect';
 
-/** Only `leasehold-cluster --chaos` sets it, so an application's own settings, such as `.env`, cannot replace it. */
+/**
+ * The endpoints of the temporary cluster of `leasehold-cluster --chaos`, which tests an application. They have a
+ * variable of their own, so that the application's settings, such as a `.env` file, do not replace them.
+ */
 export const chaosEndpointsVariable = 'LEASEHOLD_CHAOS_ENDPOINTS';
 
 /** The default of `ClientOptions.ping`. */
@@ -139,6 +142,7 @@ function confineToChaosCluster(options: ClusterFileOptions, supplied: readonly s
   // A simulated cluster is not on the network.
   if (options.clock?.advanceUntil !== undefined) return options;
   const { clusterFile, tls, auth, discover, ...rest } = options;
+  // If the application names some of the temporary cluster's endpoints, it gets only those.
   const chosen = supplied.filter((each) => [each, `http://${each}`].some((form) => options.endpoints?.includes(form)));
   return { ...rest, endpoints: chosen.length > 0 ? chosen : supplied };
 }
@@ -146,9 +150,9 @@ function confineToChaosCluster(options: ClusterFileOptions, supplied: readonly s
 /** The thread that `maxBlocked` starts. */
 export interface ThreadSettings {
   readonly maxBlockedMs: number;
-  /** The options of its client, with what the cluster file has now. They can be copied to another thread. */
+  /** The options of the thread's own client, with the present endpoints and certificates of any cluster file. */
   readonly fixedOptions: ClientOptions;
-  /** Preferred to `fixedOptions`, so that the thread follows the cluster file. */
+  /** The same with the path of the cluster file, if any. The thread prefers these, to follow changes of the file. */
   readonly fileOptions: ClusterFileOptions | undefined;
 }
 
@@ -179,7 +183,10 @@ function resolveThread(
   };
 }
 
-/** Leaves out the callback. An absent field stays absent, because it would override that of a cluster file. */
+/**
+ * Leaves out the callback, which cannot be sent to a thread. An absent field stays absent, because even an undefined
+ * one would override the cluster file's.
+ */
 function copyTls(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
   const { ca, cert, key, serverName, verify } = tls;

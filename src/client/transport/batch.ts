@@ -1,6 +1,9 @@
 /**
  * One batch: several unary calls that are sent in one message of a `BatchStream` (docs/internals/client.md#batches).
  * Results arrive in any order. Each call has its own timeout and signal, and is settled as its own RPC would have been.
+ *
+ * A call is *pending* until its result arrives, or until it is *abandoned* because it timed out or was cancelled. If
+ * the stream ends while calls are pending, its status says nothing about any one of them, and `end` decides their fate.
  */
 import type { AsyncResource } from 'node:async_hooks';
 import { onAbort } from '../abort.ts';
@@ -16,10 +19,18 @@ export interface BatchedCall {
   readonly options: UnaryOptions;
   /** When its timeouts began, in monotonic ms. */
   readonly startMs: number;
-  /** The caller's context, in which it is sent if it gets an RPC of its own. */
+  /** The caller's asynchronous context, in which the call is sent if it gets an RPC of its own. */
   readonly caller?: AsyncResource;
   readonly resolve: (response: Uint8Array) => void;
   readonly reject: (failure: unknown) => void;
+}
+
+/** What a batch needs if its server turns out not to serve batches. */
+export interface BatchFallback {
+  /** Records that the server seems not to serve batches. */
+  onUnsupported(): void;
+  /** Sends a call that is known not to have run as an RPC of its own. */
+  sendAlone(call: BatchedCall): void;
 }
 
 /** A member never ends a batch with these codes. They come from a server or proxy that has run none of its calls. */
@@ -32,7 +43,7 @@ const timeoutMsMax = 2 ** 32 - 1;
 
 export class Batch implements StreamSink {
   readonly #clock: Clock;
-  readonly #onUnsupported: (calls: Iterable<BatchedCall>) => void;
+  readonly #fallback: BatchFallback;
   /** The calls without a result, by index. */
   readonly #pending: Map<number, BatchedCall>;
   readonly #unsubscribes: (() => void)[] = [];
@@ -48,21 +59,13 @@ export class Batch implements StreamSink {
    */
   readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
 
-  /**
-   * The calls must have the stream's metadata. `onUnsupported` is called if the server seems not to serve batches. It
-   * receives the calls that are known not to have run, which are safe to send again as RPCs of their own.
-   */
-  constructor(
-    clock: Clock,
-    stream: BatchStream,
-    calls: readonly BatchedCall[],
-    onUnsupported: (calls: Iterable<BatchedCall>) => void,
-  ) {
+  /** The calls must have the stream's metadata. */
+  constructor(clock: Clock, stream: BatchStream, calls: readonly BatchedCall[], fallback: BatchFallback) {
     this.#clock = clock;
     this.#stream = stream;
     this.#pending = new Map(calls.entries());
     this.#missingCount = calls.length;
-    this.#onUnsupported = onUnsupported;
+    this.#fallback = fallback;
   }
 
   send(): void {
@@ -114,14 +117,17 @@ export class Batch implements StreamSink {
     const calls = [...this.#pending.values()];
     this.#pending.clear();
     if (!hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode)) {
-      this.#onUnsupported(calls);
-      return;
+      // The server has refused the batch as a whole, so its calls are safe to send again.
+      this.#fallback.onUnsupported();
+      for (const call of calls) this.#fallback.sendAlone(call);
+    } else if (!isSent) {
+      for (const call of calls) call.reject(failure);
+    } else {
+      // The calls may have run, so they are not sent again. If no result has ever arrived on this stream, a proxy that
+      // routes by path may have passed the batch to another service. Later calls then avoid batches.
+      if (!hasResults && calls.length > 0) this.#fallback.onUnsupported();
+      for (const call of calls) call.reject(toUnknownOutcome(failure));
     }
-    // No member has responded on this stream. A proxy that routes by path may have passed the batch to another service,
-    // which can respond with anything. So batches count as unsupported, but these calls may have run, and are not
-    // resent.
-    if (!hasResults && isSent && calls.length > 0) this.#onUnsupported([]);
-    for (const call of calls) call.reject(isSent ? toUnknownOutcome(failure) : failure);
   }
 
   /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */

@@ -1,8 +1,11 @@
 /**
  * Sends the small calls that are made in one iteration of the event loop in a single message of
- * `leasehold.v1.Batch/Call` (docs/internals/client.md#calls). An occasional lone call is sent as an RPC of its own, and
- * so are all calls until the server has shown that it has that service. Each call keeps its own result, timeout and
- * signal.
+ * `leasehold.v1.Batch/Call` (docs/internals/client.md#calls). Each call keeps its own result, timeout and signal.
+ *
+ * A batch (batch.ts) travels on a stream (batch-stream.ts), which stays open briefly for the next batch. Opening one
+ * pays off for several calls, or for a client that sends lone calls in quick succession. Any other lone call uses an
+ * idle stream if there is one, and is otherwise sent as an RPC of its own. So is every call until a *trial batch* has
+ * shown that the server has the service, which etcd lacks.
  */
 
 import { AsyncResource } from 'node:async_hooks';
@@ -10,12 +13,12 @@ import { batchBytesMax, batchCallsMax, batchStreamMs } from '../../proto/batch-l
 import { inBackground } from '../background.ts';
 import type { Clock } from '../clock.ts';
 import { calls as paths } from '../wire/calls.ts';
-import { Batch, type BatchedCall } from './batch.ts';
+import { Batch, type BatchedCall, type BatchFallback } from './batch.ts';
 import { BatchStream } from './batch-stream.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { Features } from './features.ts';
 
-/** With their other fields, the most requests of this size still fit into a batch. */
+/** The largest request in a batch. A full batch of these fits into `batchBytesMax`, with 64 more bytes per call. */
 const requestBytesMax = batchBytesMax / batchCallsMax - 64;
 /** A lone call opens a stream after this many requests in a row, each within `busyGapMs` of the last. */
 const busyRequestsMin = 8;
@@ -28,7 +31,7 @@ export interface BatchingOptions {
   readonly reuseMs?: number;
 }
 
-/** An application's tests may replace the global function later, with one that waits for their fake clock. */
+/** Saved at the start, because an application's tests may install fake timers, which would hold up every call. */
 const realSetImmediate = setImmediate;
 
 export class BatchingChannel implements Channel {
@@ -39,10 +42,15 @@ export class BatchingChannel implements Channel {
   readonly #features: Features;
   readonly #reuseMs: number;
   #streams: BatchStream[] = [];
+  /** How many requests in a row have followed the previous one within `busyGapMs`. */
   #busyRequests = 0;
   #lastSentMs = Number.NEGATIVE_INFINITY;
   #collected: BatchedCall[] = [];
-  #isProbing = false;
+  #isTrialPending = false;
+  readonly #fallback: BatchFallback = {
+    onUnsupported: () => this.#features.record(paths.batch, false),
+    sendAlone: (call) => this.#sendAlone(call),
+  };
 
   constructor(channel: Channel, clock: Clock, { defer, reuseMs = batchStreamMs }: BatchingOptions = {}) {
     this.endpoint = channel.endpoint;
@@ -97,7 +105,7 @@ export class BatchingChannel implements Channel {
     const shared: BatchedCall[] = [];
     for (const call of calls) {
       const { signal, timeoutMs } = call.options;
-      // The channel reports why such a call fails, and whether it was sent.
+      // A call that is already cancelled or out of time goes to the inner channel, which fails it with the right error.
       if (signal?.aborted === true || call.startMs + timeoutMs <= nowMs) this.#sendAlone(call);
       else shared.push(call);
     }
@@ -108,30 +116,32 @@ export class BatchingChannel implements Channel {
     const { metadata } = first.options;
     const needsStream = shared.length > 1 || (this.#reuseMs > 0 && this.#busyRequests >= busyRequestsMin);
     const isServed = this.#features.has(paths.batch);
-    const stream = isServed && (this.#findIdleStream(metadata) ?? (needsStream && this.#open(metadata)));
-    if (stream) new Batch(this.#clock, stream, shared, this.#onUnsupported).send();
+    let stream: BatchStream | undefined;
+    if (isServed === true) stream = this.#findIdleStream(metadata) ?? (needsStream ? this.#open(metadata) : undefined);
+    if (stream !== undefined) new Batch(this.#clock, stream, shared, this.#fallback).send();
     else for (const call of shared) this.#sendAlone(call);
-    if (isServed === undefined && needsStream && !this.#isProbing) this.#probe(metadata);
+    if (isServed === undefined && needsStream && !this.#isTrialPending) this.#sendTrialBatch(metadata);
   }
 
   /**
-   * Sends a batch whose only call has no method. A proxy that routes by path may pass it to another service, whose
-   * response would leave the outcome of real calls unknown.
+   * Finds out whether the server has the service. A proxy that routes by path may pass a batch to another service,
+   * whose response would leave the outcome of real calls unknown. So the only call of this batch has no method.
    */
-  #probe(metadata: Metadata): void {
+  #sendTrialBatch(metadata: Metadata): void {
     const stream = this.#open(metadata);
     const finish = (): void => {
-      this.#isProbing = false;
+      this.#isTrialPending = false;
       if (stream.hasResponded) this.#features.record(paths.batch, true);
     };
     const onUnsupported = (): void => {
-      this.#isProbing = false;
+      this.#isTrialPending = false;
       this.#features.record(paths.batch, false);
     };
     const options = { metadata, timeoutMs: batchStreamMs };
     const call = { path: '', request: new Uint8Array(), options, resolve: finish, reject: finish };
-    this.#isProbing = true;
-    new Batch(this.#clock, stream, [{ ...call, startMs: this.#clock.monotonicMs() }], onUnsupported).send();
+    this.#isTrialPending = true;
+    const fallback = { onUnsupported, sendAlone: (): void => {} };
+    new Batch(this.#clock, stream, [{ ...call, startMs: this.#clock.monotonicMs() }], fallback).send();
   }
 
   #findIdleStream(metadata: Metadata): BatchStream | undefined {
@@ -144,11 +154,6 @@ export class BatchingChannel implements Channel {
     this.#streams.push(stream);
     return stream;
   }
-
-  readonly #onUnsupported = (calls: Iterable<BatchedCall>): void => {
-    this.#features.record(paths.batch, false);
-    for (const call of calls) this.#sendAlone(call);
-  };
 
   #sendAlone({ path, request, options, startMs, caller, resolve, reject }: BatchedCall): void {
     const waitedMs = this.#clock.monotonicMs() - startMs;

@@ -1,6 +1,10 @@
 /**
- * Sends unary RPCs, with member selection, retries and timeouts. Reads and idempotent writes are retried until their
- * timeout; other writes only if they are known not to have been applied. The number of calls in flight is bounded.
+ * Sends unary RPCs. A call passes through three layers, which share one `Deadline`:
+ *
+ * 1. `call` waits for a permit, which bounds the calls in flight. Reads, writes and urgent calls each have a limiter.
+ * 2. `#send` retries. Reads and idempotent writes are retried until their timeout; other writes only if they are known
+ *    not to have been applied. A call is *in doubt* once any of its attempts may have been applied.
+ * 3. `#attempt` sends the request to the member that the `Balancer` chooses, and tells the balancer how that went.
  * Invariants: K7 (each call has its own result).
  */
 
@@ -65,6 +69,7 @@ export interface CallPlan {
 
 interface Attempt {
   readonly plan: CallPlan;
+  /** Whether the call may share a batch with others (batching-channel.ts). */
   readonly isSmall: boolean;
   readonly deadline: Deadline;
 }
@@ -89,10 +94,13 @@ const unresponsiveMsMin = 1_000;
 const lateMsMax = 1_000;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
-/** For urgent calls, for reads and for writes. A call counts once more for each `bytesPerCall` of its request. */
+/** The capacity of each limiter. A call takes one unit, and another for each `bytesPerCall` of its request. */
 const callsInFlightMax = 256;
 const bytesPerCall = 32 * 1024;
-/** Fewer reads are in flight while their responses are large, and until some have shown that they are not. */
+/**
+ * The size of a response is not known in advance, so the reads' capacity follows the size of recent responses, down to
+ * this minimum. That size starts at `initialReadBytes`, and shrinks by `readBytesDecay` with each smaller response.
+ */
 const readsInFlightMin = 16;
 const initialReadBytes = 8 * bytesPerCall;
 const readBytesDecay = 0.75;
@@ -157,7 +165,8 @@ export class Calls {
     const weight = 1 + Math.floor(body.length / bytesPerCall);
     const deadline = Deadline.of(this.#context, settings);
     if (!limiter.tryAcquire(weight)) await this.waitForPermit(limiter, weight, deadline);
-    // Large responses would share one stream's part of the bandwidth, and the last would be late.
+    // A batch is one stream, and gets one stream's share of the bandwidth. Large responses would queue up in it, and
+    // the last would be late. So reads are not batched while their responses are large.
     const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
     const isSmall = !expectsLarge && isSmallCall(name, request);
     let hasResponse = true;
@@ -190,8 +199,9 @@ export class Calls {
   async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
     const { signal, isStrict, timeoutMs } = deadline;
     const hasPermit = await limiter.wait(weight, deadline);
-    // A call that is sent with almost no time left would only get an unknown outcome. In an outage, the work ahead
-    // fails shortly before the default timeout ends.
+    // A call that is sent with almost no time left would time out with an unknown outcome, so it fails unsent instead.
+    // That is common with the default timeout (not `isStrict`): in an outage, the calls ahead time out and return their
+    // permits just before this call's time ends. Such a call needs a quarter of the time that it had before the wait.
     const neededMs = isStrict ? Math.min(attemptMsMin, timeoutMs / 2) : timeoutMs / 4;
     if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
@@ -230,16 +240,18 @@ export class Calls {
     const { plan, deadline } = attempt;
     const { signal } = deadline;
     let previous: LeaseError | undefined;
+    // Returns the delay before the next attempt, or throws the call's final error.
     const pauseMs = (cause: unknown, failures: number): number => {
       const error = this.#toCallerError(cause, plan.kind, signal, previous?.mayHaveApplied === true);
       const leftMs = deadline.atMs - this.#clock.monotonicMs();
-      // A member without a leader may delay new connections, so the time can run out before a retry is sent.
-      const isTooLate = leftMs <= attemptMsMin && !(cause instanceof CallFailure && cause.sent);
-      if (isTooLate && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
+      // A member without a leader may delay new connections, so the time can run out before a retry is sent. The
+      // previous error then tells the caller more than this timeout does.
+      const ranOutUnsent = leftMs <= attemptMsMin && !(cause instanceof CallFailure && cause.sent);
+      if (ranOutUnsent && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
       previous = error;
       const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
       const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !error.mayHaveApplied);
-      if (!shouldRetry || delayMs + attemptMsMin >= leftMs) throw withPause(error, -leftMs);
+      if (!shouldRetry || delayMs + attemptMsMin >= leftMs) throw mentionProcessPause(error, -leftMs);
       return delayMs;
     };
     return retry(this.#context, { signal, pauseMs }, async () =>
@@ -256,9 +268,11 @@ export class Calls {
     const channel = await this.#balancer.choose(deadline);
     const features = plan.isOptional === true ? this.#balancer.features(channel) : undefined;
     if (features?.has(path) === false) throw new LeaseError('unimplemented', `${channel.endpoint} lacks ${path}`);
+    // If the connection has died unnoticed, a write that cannot be repeated would end with an unknown outcome.
     const verifying = plan.kind === 'once' ? channel.verify?.() : undefined;
     if (verifying !== undefined) await this.#awaitVerification(channel, verifying, deadline);
     if (this.#closed.aborted) throw closedError('the client');
+    // A call that can be repeated on another member does not spend its whole timeout on one that is silent.
     const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
     const wholeMs = deadline.timeoutMs;
     const timeoutMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
@@ -292,6 +306,10 @@ export class Calls {
     return waitWithLimit(this.#clock, verifying, limit, () => `no response from ${channel.endpoint} in time`);
   }
 
+  /**
+   * A timeout need not be the member's fault, because the caller may have allowed very little time. So the waits are
+   * added up, and the member counts as failed once they reach `unresponsiveMsMin` without any response.
+   */
   #recordTimeout(channel: Channel, sentMs: number, timeoutMs: number, error: LeaseError): void {
     const nowMs = this.#clock.monotonicMs();
     const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
@@ -305,7 +323,8 @@ export class Calls {
 
   #isRetryable(error: LeaseError): boolean {
     if (needsNewToken(error)) return this.#tokens?.renewable === true;
-    // The wait outlasts a call's timeout. A lock repeats the call itself, and can then tell why it waits.
+    // After a recovery, the cluster rejects locks for longer than a call's timeout, so retries here would not help. A
+    // lock repeats the call itself, and can then tell the user why it waits.
     return error.retryable && !isRecoveryWait(error);
   }
 
@@ -328,8 +347,8 @@ function isOutOfTime({ code }: LeaseError): boolean {
   return code === 'timeout' || code === 'unavailable';
 }
 
-/** Keeps the error of a call that ran out of time during a pause from blaming only the member. */
-function withPause(error: LeaseError, lateMs: number): LeaseError {
+/** If a call ran out of time while this process was paused, says so in its error, which would blame the member. */
+function mentionProcessPause(error: LeaseError, lateMs: number): LeaseError {
   const { code, message, retryable, mayHaveApplied, cause } = error;
   if (lateMs < lateMsMax || !isOutOfTime(error)) return error;
   const text = `${message}; this process was paused for at least ${formatSeconds(lateMs)}`;

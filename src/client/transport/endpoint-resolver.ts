@@ -1,7 +1,9 @@
 /**
- * Resolves an endpoint's addresses for grpc-js. The built-in resolver may report addresses after its channel is closed,
- * which makes the channel reconnect and stay open. This one reports nothing after `destroy`. It uses an experimental
- * API of grpc-js.
+ * Resolves an endpoint's addresses for grpc-js, through an experimental API. grpc-js creates one resolver per channel,
+ * calls `updateResolution` whenever it wants addresses, and receives them through a listener.
+ *
+ * Its built-in resolver may report addresses after its channel is closed, which makes the channel reconnect and stay
+ * open. This one reports nothing after `destroy`, and also ends connection attempts that hang (`SocketCloser`).
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -27,6 +29,7 @@ export class KnownAddresses {
     this.hosts = [...added, ...this.hosts.filter((host) => found.includes(host))];
   }
 
+  /** Called for each new connection, so that it begins with another address, and may reach another member. */
   rotate(): void {
     this.hosts = [...this.hosts.slice(1), ...this.hosts.slice(0, 1)];
   }
@@ -100,7 +103,8 @@ class EndpointResolver implements experimental.Resolver {
       this.#publish([this.#host]);
       return;
     }
-    // A change of member must not wait for a name server, which may be slow or down.
+    // A new connection may be replacing one to a failed member, and the name server may be slow or down. So it gets the
+    // addresses that earlier connections have found at once, and the result of the look-up later.
     if (!this.#hasResolved && this.#known.hosts.length > 0) this.#publish(this.#known.hosts);
     this.#lastLookupMs = performance.now();
     try {
@@ -125,6 +129,7 @@ class EndpointResolver implements experimental.Resolver {
     this.#listener({ ok: true, value }, {}, null, '');
   }
 
+  /** Returns an address whose property `signal` lets a `SocketCloser` destroy the socket that is opened to it. */
   #createAddress(host: string): experimental.SubchannelAddress {
     const socket = this.#sockets.get(host) ?? new SocketCloser();
     this.#sockets.set(host, socket);
@@ -142,8 +147,8 @@ class SocketCloser {
   #connecting = false;
 
   /**
-   * Creates a signal per `net.connect`, since each leaves a listener on it. One connect calls this several times,
-   * synchronously.
+   * Each `net.connect` leaves a listener on its signal, so each gets a new signal. It reads the property several times
+   * in a row, so the signal stays the same until the next microtask.
    */
   signalForConnect(): AbortSignal {
     if (!this.#connecting) {

@@ -1,7 +1,10 @@
 /**
- * Implements a channel's connections with `@grpc/grpc-js`: each is one HTTP/2 connection, with pings that detect a dead
- * member. Each failure reports whether any of the request may have been sent (`CallFailure.sent`), which determines
- * whether a write can be retried.
+ * The transport over `@grpc/grpc-js`. For each endpoint, `grpcConnect` stacks a `BatchingChannel` on a
+ * `ReconnectingChannel`, which gets its connections from a `GrpcDialer`. Each `GrpcConnection` is one HTTP/2
+ * connection, with pings that detect a dead member.
+ *
+ * A write that failed can be retried only if no member has received it. grpc-js does not report that, so a
+ * `SendTracker` observes each call, and every failure says whether the request may have been sent (`CallFailure.sent`).
  */
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
@@ -44,6 +47,7 @@ const notServing = Buffer.of(8, 2);
 
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
+  // `loadTls` returns the same object until the certificate changes, which is how `isOutdated` notices a change.
   let loaded: { readonly options: TlsOptions | undefined; readonly tls: ClientTls } | undefined;
   const loadTls = (): ClientTls => {
     const current = options.currentTls?.() ?? options.tls;
@@ -85,6 +89,7 @@ class GrpcDialer implements Dialer {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       'grpc.enable_http_proxy': 0,
+      // Otherwise grpc-js could give a new client the existing connection, to the member that it is meant to replace.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.min_reconnect_backoff_ms': 100,
@@ -92,6 +97,7 @@ class GrpcDialer implements Dialer {
       'grpc.keepalive_time_ms': pingMs,
       'grpc.keepalive_timeout_ms': pingTimeoutMs ?? Math.min(pingMs, 4_000),
       'grpc.service_config_disable_resolution': 1,
+      // Only calls.ts knows which calls are safe to repeat.
       'grpc.enable_retries': 0,
       'grpc.default_authority': socketPath(target) === undefined ? target : 'localhost',
       'grpc.ssl_target_name_override': sentServerName(host, tls?.serverName),
@@ -148,9 +154,10 @@ class GrpcConnection implements MemberConnection {
         if (failure.grpcCode === grpcCodes.deadlineExceeded) {
           throw unsentFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`);
         }
-        // A proxy may not forward health checks.
+        // A proxy may not forward health checks, so an error such as `unimplemented` does not count against the member.
         if (failure.grpcCode !== grpcCodes.unavailable) return true;
-        // Otherwise the probe has only found that the old connection was closed.
+        // `unavailable` from a member means that it does not serve. From the network, it may only mean that the old
+        // connection was closed, so the check is repeated once on a new one.
         if (isFromMember(failure) || attempt > 0) return false;
       }
     }
@@ -225,6 +232,7 @@ class GrpcConnection implements MemberConnection {
         timedOut = true;
         call.cancel();
       };
+      // grpc-js enforces `wholeMs`. This timer enforces `timeoutMs`, which applies only until the response begins.
       const timer = timeoutMs < wholeMs ? setTimeout(onTimeout, timeoutMs) : undefined;
       call.once('metadata', () => clearTimeout(timer));
       this.#calls.add(call);
@@ -291,8 +299,9 @@ function closedStream(sink: StreamSink): StreamCall {
 const readsCredentials = { plain: false, secure: false };
 
 /**
- * Detects whether a call may have been sent. Its credentials are among its headers, so it cannot be sent before grpc-js
- * has read them. A version that ignored them would make every call count as sent.
+ * Detects whether a call may have been sent. It gives the call empty credentials, which grpc-js must read to build the
+ * call's headers. A call whose credentials were never read was therefore not sent. That would be wrong with a version
+ * of grpc-js that ignored them, so every call counts as sent until grpc-js has been seen to read those of some call.
  */
 class SendTracker {
   readonly #kind: keyof typeof readsCredentials;

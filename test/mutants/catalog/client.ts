@@ -192,8 +192,8 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/client/transport/batch.ts',
-        'isSent ? toUnknownOutcome(failure) : failure',
-        'failure ?? toUnknownOutcome(failure)',
+        'call.reject(toUnknownOutcome(failure))',
+        'call.reject(failure ?? toUnknownOutcome(failure))',
       ),
     ],
     caughtBy: ['K7'],
