@@ -101,6 +101,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     if (reason === 'closed') {
       this.#finish(closedError('the client'));
     } else if (reason !== 'unreachable') {
+      // The lease is gone. That is the normal end of the loop, unless the lease never existed for this caller.
       this.#finish(this.#hasResponse ? undefined : new LeaseError('lease_not_found', `${name} not found`));
     } else if (cause?.retryable === false) {
       this.#finish(cause);

@@ -71,8 +71,8 @@ export async function createLease(parts: LeaseParts, { ttl, label, ...options }:
   const deadline = Deadline.of(parts.context, options);
   const lease = new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || deadline.timeoutMs === 0) return lease;
-  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The
-  // whole TTL passed in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
+  // The new lease already counts as lost. Its TTL counts from the first attempt that got no response, because that one
+  // may have created it, and an outage has lasted for the whole TTL since. There is time left, so grant another.
   return new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
 }
 
@@ -93,7 +93,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   readonly #name: string;
   readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onReportedLost(loss) };
   #tracked: TrackedLease;
-  /** Undefined if the client generated the ID. */
+  /** Set if the user chose the ID. Anyone may grant that ID again, so a late revoke could end another lease. */
   readonly #revoker: ChosenIdRevoker | undefined;
   #loss: LeaseLoss | undefined;
   /** Captured when the lease is lost, for `explain`. */

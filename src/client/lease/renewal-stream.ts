@@ -1,8 +1,13 @@
 /**
- * The client's keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses
- * leasehold's batch protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one
- * renewal in flight on a stream, so each response belongs to exactly one batch, from whose send time the new TTL is
- * counted. Lease state is managed by `Renewer`.
+ * The client's keep-alive stream, on which `Renewer` sends its renewals in batches. It uses leasehold's batch protocol
+ * (many IDs per message) if the member supports it, or else etcd's. A response names only its lease, and the new TTL
+ * counts from when its request was sent. So each ID has at most one renewal in flight on a stream.
+ *
+ * `#run` opens one gRPC stream after another. Each ends in one of these ways:
+ *
+ * - It breaks, or the member lacks the batch protocol. Its unanswered renewals go back to the listener.
+ * - It is *abandoned*, because responses are overdue. The same happens, but late responses on it still count.
+ * - It *moves*: it is closed while nothing is in flight, to use a preferred member or new credentials.
  */
 
 import { onAbort } from '../abort.ts';
@@ -34,11 +39,11 @@ export interface RenewalStreamListener {
 
 interface ActiveStream extends OpenStream {
   readonly protocol: RenewalProtocol;
-  /** Ends the stream, once. */
+  /** Ends the stream. Only the first call has an effect. */
   readonly end: (error: LeaseError) => void;
   /** Whether it should be replaced by one on a preferred member, or with new credentials. */
   readonly shouldMove: () => boolean;
-  /** Ends the stream to open that one. */
+  /** Ends the stream without counting a failure, so that its replacement opens at once. */
   readonly move: () => void;
   /** Like `end`, but its pending responses are still accepted. */
   readonly abandon: (error: LeaseError) => void;
@@ -56,13 +61,14 @@ interface StreamEnd {
 export class RenewalStream {
   readonly #context: ClientContext;
   readonly #listener: RenewalStreamListener;
+  /** The unanswered renewals of the current stream, by lease ID. Replaced, not cleared, when that stream fails. */
   #inFlight = new Map<bigint, RenewalBatch>();
   #batchCount = 0;
   #stop: AbortController | undefined;
   #active: ActiveStream | undefined;
   /**
-   * The last stream that timed out, until a newer one responds. Its member may only be waiting for an election, and
-   * then responds before another one can be reached.
+   * The last abandoned stream, which stays open until a newer one responds. Its member may only be waiting for an
+   * election, and would then respond before another member can be reached.
    */
   #abandoned: StreamCall | undefined;
   #failures = 0;
@@ -171,19 +177,18 @@ export class RenewalStream {
 
   /** Opens a stream, and resolves with the reason when it ends. */
   async #runStream(signal: AbortSignal): Promise<StreamEnd> {
+    // If this stream is abandoned, its late responses are matched with this map, and not with the next stream's.
     const inFlight = this.#inFlight;
     let moved = false;
     let isOutdated = false;
     let endError: LeaseError | undefined;
-    let resolve: (error: LeaseError) => void = () => undefined;
-    const ended = new Promise<LeaseError>((settle) => {
-      resolve = settle;
-    });
+    const { promise: ended, resolve } = Promise.withResolvers<LeaseError>();
     const end = (error: LeaseError): void => {
       endError ??= error;
       if (this.#active?.end === end) this.#active = undefined;
       resolve(endError);
     };
+    // `streams.open` chooses the member, and then calls `select` with what is known about that member.
     let protocol: RenewalProtocol = etcdProtocol;
     const select = (features: Features): CallName => {
       protocol = features.has(calls[batchProtocol.name]) === false ? etcdProtocol : batchProtocol;
@@ -208,6 +213,7 @@ export class RenewalStream {
       return { error: error as LeaseError, reason: 'failed' };
     }
     const unsubscribe = onAbort(signal, () => end(streamEndedError()));
+    // The stream may have ended while it was being opened.
     if (endError === undefined) {
       const move = (): void => {
         moved = true;

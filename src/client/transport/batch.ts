@@ -3,7 +3,7 @@
  * Results arrive in any order. Each call has its own timeout and signal, and is settled as its own RPC would have been.
  *
  * A call is *pending* until its result arrives, or until it is *abandoned* because it timed out or was cancelled. If
- * the stream ends while calls are pending, its status says nothing about any one of them, and `end` decides their fate.
+ * the stream ends while calls are pending, its status says nothing about any one of them, so `end` has rules for them.
  */
 import type { AsyncResource } from 'node:async_hooks';
 import { onAbort } from '../abort.ts';
