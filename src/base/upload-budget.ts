@@ -1,12 +1,17 @@
 /**
- * Bounds the memory of partly received request messages, and decides which of them may continue
- * (docs/internals/uploads.md). An `Upload` is one message, an `UploadAccount` has those of one connection, and the
- * `UploadBudget` has those of one client port.
+ * Bounds the memory of partly received request messages (docs/internals/uploads.md). If all of them could arrive at
+ * once, they could fill the memory before any is complete. So a large message continues only with a *reservation* for
+ * its whole size. An `Upload` is one message, an `UploadAccount` has those of one connection, and the `UploadBudget`
+ * has those of one client port. The budget moves an upload through these states:
  *
- * A large message continues only with a reservation for its whole size, so it can always be completed. Until it has
- * one, it waits in its connection's FIFO queue, and the connections are served round-robin. A connection that stalls
- * loses its reservations. Flow control lets a client send the start of any message without a reservation, so those
- * bytes count against a second limit. Beyond that limit, uploads are evicted.
+ * 1. `unreserved`: its first bytes have arrived, as flow control allows without asking. A small message stays here.
+ * 2. `waiting`: it is large, and its client may send no more. It is in its connection's FIFO queue, and the
+ *    connections are served round-robin.
+ * 3. `reserved`: the rest may arrive. If its connection stalls, it goes back to `unreserved`, and keeps its bytes.
+ * 4. `complete`: all of it has arrived. It keeps the reservation while its request waits for admission.
+ * 5. `released`: it no longer counts. A cancelled upload comes here from any state.
+ *
+ * The bytes in the first two states count against a second limit. Beyond that, uploads are *evicted*, and fail.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
@@ -30,13 +35,9 @@ export interface UploadListener {
 /** A connection loses its reservations if less than this fraction of them arrives between two ticks of the budget. */
 const progressMin = 1 / 32;
 
-/**
- * - `unreserved`: the message is small, or has lost its reservation. More bytes of a large one make it wait again.
- * - `complete`: the whole message has arrived. It keeps its reservation, if it has one.
- */
 type UploadState = 'unreserved' | 'waiting' | 'reserved' | 'complete' | 'released';
 
-/** One message that arrives in parts. Only `UploadBudget` may change the public fields. */
+/** One message that arrives in parts. Its methods report to the budget, which alone changes the public fields. */
 export class Upload implements Linked<Upload> {
   prevInQueue: Upload | undefined;
   nextInQueue: Upload | undefined;
@@ -73,42 +74,38 @@ export class Upload implements Linked<Upload> {
   }
 
   /**
-   * Reports that the request has entered or left the admission queue; leaving releases the upload. A queued request
-   * keeps its reservation, because clients could otherwise upload faster than the member processes their requests.
+   * Reports that the request waits in the admission queue. It keeps its reservation there, because clients could
+   * otherwise upload faster than the member processes their requests.
    */
-  setQueued(isQueued: boolean): void {
-    this.#isQueued = isQueued;
+  keepWhileQueued(): void {
+    this.#isQueued = true;
+  }
+
+  releaseFromQueue(): void {
+    this.#isQueued = false;
     this.release();
   }
 
-  /** Ends the upload in any state. For a queued request, this takes effect when it leaves the queue. */
+  /** Ends the upload in any state. Does nothing while its request is queued, because `releaseFromQueue` follows. */
   release(): void {
     if (!this.#isQueued) this.account.budget.release(this);
   }
 }
 
-/** The uploads of one connection. It needs no cleanup once they are released. Only `UploadBudget` may modify it. */
+/** The large uploads of one connection, and whether they make progress. It needs no cleanup once they are released. */
 export class UploadAccount implements Linked<UploadAccount> {
   prevInQueue: UploadAccount | undefined;
   nextInQueue: UploadAccount | undefined;
   readonly budget: UploadBudget;
-  /** The uploads in the states `waiting`, in order of arrival, and `reserved`. */
-  readonly waiting = new Set<Upload>();
-  readonly receiving = new Set<Upload>();
-  reservedBytes = 0;
-  /** Bytes that must still arrive before the next tick, or the connection loses its reservations (`progressMin`). */
-  dueBytes = 0;
-  /**
-   * True from when an upload has to wait, until a tick finds that none of this account's uploads waits, and that no
-   * account waits for the total to fall. Meanwhile, an HTTP/2 connection gives its streams a smaller initial window.
-   */
-  isThrottled = false;
-  /**
-   * The connection has lost its reservations, and sent nothing since. Each reservation opens the flow control window of
-   * a stream. A paused client would get an open window for one upload after another, and use them all at once when it
-   * resumes. So a suspended account gets no reservations.
-   */
-  isSuspended = false;
+  /** The uploads in the state `waiting`, in order of arrival. */
+  readonly #waiting = new Set<Upload>();
+  /** The uploads in the state `reserved`. */
+  readonly #receiving = new Set<Upload>();
+  #reservedBytes = 0;
+  /** Bytes that must still arrive before the next tick, or the connection counts as stalled. */
+  #dueBytes = 0;
+  #isThrottled = false;
+  #isSuspended = false;
   #onThrottle: ((isThrottled: boolean) => void) | undefined;
 
   constructor(budget: UploadBudget) {
@@ -116,30 +113,80 @@ export class UploadAccount implements Linked<UploadAccount> {
   }
 
   /**
-   * Sets a callback for changes of `isThrottled`. It is also called on suspension, which only input from the client
-   * ends. It must then send something that a live client responds to, such as SETTINGS. It must not call the budget.
+   * Each new HTTP/2 stream may send its initial flow control window without a reservation. While uploads have to wait,
+   * the connection is therefore *throttled*: it gives new streams a smaller window.
+   */
+  get isThrottled(): boolean {
+    return this.#isThrottled;
+  }
+
+  /**
+   * Sets a callback for changes of `isThrottled`. It is also called by `suspend`, and must then send something that a
+   * live client responds to, such as SETTINGS. It must not call the budget.
    */
   onThrottle(callback: (isThrottled: boolean) => void): void {
     this.#onThrottle = callback;
   }
 
+  /** Call when the client of a multiplexed connection has sent anything. It ends a suspension. */
+  recordInput(): void {
+    if (!this.#isSuspended) return;
+    this.#isSuspended = false;
+    this.budget.contend(this);
+  }
+
+  // Called by `UploadBudget`
+
+  get waiting(): ReadonlySet<Upload> {
+    return this.#waiting;
+  }
+
+  get receiving(): ReadonlySet<Upload> {
+    return this.#receiving;
+  }
+
+  /** Call after each change of an upload's state, with the change of its reservation. */
+  track(upload: Upload, addedReservedBytes = 0): void {
+    if (upload.state === 'waiting') this.#waiting.add(upload);
+    else this.#waiting.delete(upload);
+    if (upload.state === 'reserved') this.#receiving.add(upload);
+    else this.#receiving.delete(upload);
+    this.#reservedBytes += addedReservedBytes;
+  }
+
+  /** The first reservation may exceed `bytesMax`, so that a message of any size can arrive. */
+  mayReserve(bytes: number, bytesMax: number): boolean {
+    return !this.#isSuspended && (this.#reservedBytes === 0 || this.#reservedBytes + bytes <= bytesMax);
+  }
+
+  /** Sets how much must arrive before the next tick. */
+  expectProgress(): void {
+    this.#dueBytes = 0;
+    for (const upload of this.#receiving) this.#dueBytes += progressMin * upload.reservedBytes;
+  }
+
+  recordProgress(bytes: number): void {
+    this.#dueBytes -= bytes;
+  }
+
+  get hasStalled(): boolean {
+    return this.#dueBytes > 0 && this.#receiving.size > 0;
+  }
+
   setThrottled(isThrottled: boolean): void {
-    if (this.isThrottled === isThrottled) return;
-    this.isThrottled = isThrottled;
+    if (this.#isThrottled === isThrottled) return;
+    this.#isThrottled = isThrottled;
     this.#onThrottle?.(isThrottled);
   }
 
-  /** Does nothing without an `onThrottle` callback, because the client could not be asked to respond. */
+  /**
+   * Each reservation opens the flow control window of a stream. A paused client would get an open window for one upload
+   * after another, and use them all at once when it resumes. So a stalled connection is *suspended*: it gets no
+   * reservation until its client sends something. That needs an `onThrottle` callback, which asks it to respond.
+   */
   suspend(): void {
-    this.isSuspended = this.#onThrottle !== undefined;
-    this.#onThrottle?.(this.isThrottled);
-  }
-
-  /** Call when the client of a multiplexed connection has sent anything. */
-  recordInput(): void {
-    if (!this.isSuspended) return;
-    this.isSuspended = false;
-    this.budget.contend(this);
+    this.#isSuspended = this.#onThrottle !== undefined;
+    this.#onThrottle?.(this.#isThrottled);
   }
 }
 
@@ -175,9 +222,8 @@ export class UploadBudget {
 
   /** Call once a second. It passes the reservations of stalled connections on to others, and ends throttling. */
   tick(): void {
-    // A connection that still has bytes due has stalled since the last tick.
     for (const account of this.#active) {
-      if (account.dueBytes <= 0 || account.receiving.size === 0) continue;
+      if (!account.hasStalled) continue;
       for (const upload of account.receiving) this.#revoke(upload);
       if (account.waiting.size > 0) account.suspend();
       this.#contenders.add(account);
@@ -185,11 +231,11 @@ export class UploadBudget {
     this.#dispatch();
     // The progress due at the next tick includes that of the reservations that were just granted.
     for (const account of this.#active) {
-      account.dueBytes = 0;
-      for (const upload of account.receiving) account.dueBytes += progressMin * upload.reservedBytes;
+      account.expectProgress();
       if (account.waiting.size === 0 && this.#contenders.isEmpty) account.setThrottled(false);
       if (account.receiving.size === 0 && !account.isThrottled) this.#active.delete(account);
     }
+    // The bytes of the uploads that have lost their reservations now count as unreserved.
     this.#evict();
   }
 
@@ -202,10 +248,11 @@ export class UploadBudget {
     upload.bufferedBytes = bufferedBytes;
     // A connection's uploads share one socket, where the bytes of a waiting upload may delay those of a reserved one.
     // The connection has not stalled then, so the bytes of any large message count as progress.
-    if (sizeBytes > smallMessageBytesMax) account.dueBytes -= addedBytes;
+    if (sizeBytes > smallMessageBytesMax) account.recordProgress(addedBytes);
     if (state === 'reserved') return;
     upload.sizeBytes = sizeBytes;
     this.#unreservedBytes += addedBytes;
+    // It has just been heard from, so it becomes the last to be evicted.
     this.#unreserved.remove(upload);
     this.#unreserved.add(upload);
     if (state === 'unreserved' && sizeBytes > smallMessageBytesMax) this.#enqueue(upload);
@@ -215,8 +262,8 @@ export class UploadBudget {
   complete(upload: Upload): void {
     if (upload.state !== 'reserved') this.release(upload);
     else {
-      upload.account.receiving.delete(upload);
       upload.state = 'complete';
+      upload.account.track(upload);
     }
   }
 
@@ -225,9 +272,11 @@ export class UploadBudget {
     upload.state = 'released';
     if (state === 'reserved' || state === 'complete') this.#returnReservation(upload);
     else if (state !== 'released') this.#removeUnreserved(upload);
+    if (state === 'waiting') account.track(upload);
     this.contend(account);
   }
 
+  /** Lets the account's waiting uploads, if any, compete for reservations again, and grants those that fit. */
   contend(account: UploadAccount): void {
     if (account.waiting.size > 0) this.#contenders.add(account);
     this.#dispatch();
@@ -236,7 +285,7 @@ export class UploadBudget {
   #enqueue(upload: Upload): void {
     const { account } = upload;
     upload.state = 'waiting';
-    account.waiting.add(upload);
+    account.track(upload);
     this.#active.add(account);
     this.#contenders.add(account);
     this.#dispatch(upload);
@@ -250,12 +299,12 @@ export class UploadBudget {
       const [upload] = account.waiting;
       // A message is charged at most half of the total, so that any size fits and none excludes all others.
       const bytes = Math.min(upload?.sizeBytes ?? 0, reservedBytesMax / 2);
-      const isAtLimit = account.reservedBytes > 0 && account.reservedBytes + bytes > perConnectionBytesMax;
-      if (upload === undefined || isAtLimit || account.isSuspended) {
+      if (upload === undefined || !account.mayReserve(bytes, perConnectionBytesMax)) {
         this.#contenders.remove(account);
         continue;
       }
       if (this.#reservedBytes + bytes > reservedBytesMax) return;
+      // The account goes to the end of the line.
       this.#contenders.remove(account);
       this.#contenders.add(account);
       this.#reserve(upload, bytes);
@@ -267,28 +316,25 @@ export class UploadBudget {
     this.#removeUnreserved(upload);
     upload.state = 'reserved';
     upload.reservedBytes = bytes;
-    upload.account.receiving.add(upload);
-    upload.account.reservedBytes += bytes;
+    upload.account.track(upload, bytes);
     this.#reservedBytes += bytes;
   }
 
   /** The upload keeps its bytes, and may continue later. */
   #revoke(upload: Upload): void {
-    this.#returnReservation(upload);
     upload.state = 'unreserved';
+    this.#returnReservation(upload);
     this.#unreserved.add(upload);
     this.#unreservedBytes += upload.bufferedBytes;
   }
 
   #returnReservation(upload: Upload): void {
-    upload.account.receiving.delete(upload);
-    upload.account.reservedBytes -= upload.reservedBytes;
+    upload.account.track(upload, -upload.reservedBytes);
     this.#reservedBytes -= upload.reservedBytes;
     upload.reservedBytes = 0;
   }
 
   #removeUnreserved(upload: Upload): void {
-    upload.account.waiting.delete(upload);
     this.#unreserved.remove(upload);
     this.#unreservedBytes -= upload.bufferedBytes;
   }

@@ -61,11 +61,11 @@ test('a queued request keeps its reservation after its call ends, and through ti
   const queued = start(account, 'queued', 2 * mb);
   start(account, 'next');
   queued.complete();
-  queued.setQueued(true);
+  queued.keepWhileQueued();
   queued.release();
   for (let ticks = 0; ticks < 3; ticks++) budget.tick();
   expect([events, account.isThrottled]).toEqual([[], true]);
-  queued.setQueued(false);
+  queued.releaseFromQueue();
   budget.tick();
   expect([events, account.isThrottled]).toEqual([['next continues'], false]);
 });

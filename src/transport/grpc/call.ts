@@ -171,7 +171,8 @@ export class Call
 
   addBacklog(bytes: number): void {
     this.connection.addBacklog(bytes);
-    this.#stream.upload?.setQueued(bytes > 0);
+    if (bytes > 0) this.#stream.upload?.keepWhileQueued();
+    else this.#stream.upload?.releaseFromQueue();
   }
 
   done(response: UnaryResponse): void {

@@ -45,9 +45,10 @@ export class BodyUpload implements UploadListener {
     this.#upload?.complete();
   }
 
-  /** See `Upload.setQueued`. */
+  /** The request has entered or left the admission queue. Leaving it releases the upload. */
   setQueued(isQueued: boolean): void {
-    this.#upload?.setQueued(isQueued);
+    if (isQueued) this.#upload?.keepWhileQueued();
+    else this.#upload?.releaseFromQueue();
   }
 
   /** Ends the upload of the current value. */
