@@ -1,6 +1,14 @@
 /**
- * Implements `client.job`, with which an operator sees and controls a job from any process. Pauses and requests are
- * stored in the schedule's key, which every start compares, so no run starts on a state from before them.
+ * Implements `client.job`, with which an operator sees and controls a job from any process. It runs nothing itself, and
+ * only writes to the job's schedule key (../listing/jobs.ts describes the keys). Every start of a run requires that key
+ * to be unchanged since it was read, so no run overlooks such a write.
+ *
+ * - A *pause* is an interval in which no scheduled time runs. It stays in the key after its end, until the schedule has
+ *   moved past it, so that its times are not made up.
+ * - A *request* asks for one attempt at one time. The *instances*, the processes that have called `client.schedule`,
+ *   watch the key, and the one that starts the attempt removes the request. `run` polls the job's record for the
+ *   result.
+ *
  * Invariants: F17 (a pause holds, and a requested run has its true result).
  */
 import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
@@ -75,6 +83,7 @@ export interface JobDetails {
 /** A requested run that has succeeded. Only the first two fields are left once five later runs have started. */
 export type RequestedRun = Pick<JobRun, 'occurrence' | 'attempt'> & Partial<JobRun>;
 
+/** The job's keys, and the cluster's time. */
 interface Read extends JobState {
   readonly nowMs: number;
 }
@@ -84,7 +93,7 @@ const takeMsMax = 15_000;
 /** A request ends after this time unless it is renewed, so one whose caller has died starts no run much later. */
 const requestMs = 60_000;
 const pollMsMax = 500;
-/** Pauses are kept until an instance has passed them. */
+/** Ended pauses add up while no instance runs that would remove them. Only this many of the latest are kept. */
 const pausesMax = 20;
 const pauseMsMax = 1e13;
 
@@ -113,7 +122,7 @@ export class JobControl {
     const [pause, missed] = [activePause(state.pauses, nowMs), scheduled?.missed];
     const until = pause?.untilMs === undefined ? undefined : iso(pause.untilMs);
     return {
-      ...this.#judge(state),
+      ...this.#statusOf(state),
       cron: scheduled?.cron,
       timeZone: scheduled?.timeZone,
       next: scheduled === undefined || (pause !== undefined && until === undefined) ? undefined : iso(scheduled.nextMs),
@@ -168,7 +177,7 @@ export class JobControl {
     const known = stateOf({ name: occurrence }, state);
     if (!force && (known === 'succeeded' || known === 'unknown')) {
       const fact = known === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
-      const { failed = occurrence } = this.#judge(state);
+      const { failed = occurrence } = this.#statusOf(state);
       const other = failed === occurrence ? '' : ` (the time that has failed is ${failed})`;
       throw invalidArgument(`${this.#subject} ${fact} for ${occurrence}${other}; ${forceAdvice}`);
     }
@@ -185,7 +194,7 @@ export class JobControl {
     return await this.#store.deleteSchedule(settings, declare('unschedule'));
   }
 
-  #judge(state: Read): Pick<JobDetails, 'status' | 'failed'> {
+  #statusOf(state: Read): Pick<JobDetails, 'status' | 'failed'> {
     const info = toJobInfo({ namespace: '', name: this.#name }, state.record, state);
     const status = jobStatus(info, state.nowMs);
     return { status, failed: status === 'ok' ? undefined : info.failed };
@@ -219,12 +228,16 @@ export class JobControl {
     }
   }
 
+  /** Returns the time that `run` is to run. Throws `invalid_argument` if no instance could run it, or none should. */
   #chooseTimeMs(state: Read, { at, force }: RunOptions): number {
     const { scheduled, record, nowMs } = state;
+    // Only instances of `client.schedule` store `attempts`, and only they take requests.
     if (scheduled?.attempts === undefined) throw invalidArgument(`${this.#subject} ${describeNoInstance(state)}`);
     const cron = storedCron(scheduled);
-    // Before a change, the job has run at other times, so a time of this expression would repeat their work.
-    const [changedMs, startedMs] = [record?.period ? (scheduled.changedMs ?? 0) : 0, record?.period?.startMs ?? 0];
+    // Suppose that the job ran at 03:00, and its expression was then changed to 02:30. A run for today's 02:30 would
+    // repeat that work. So times before the change need `force`, and the default is the last time that was started.
+    const changedMs = record?.period ? (scheduled.changedMs ?? 0) : 0;
+    const startedMs = record?.period?.startMs ?? 0;
     if (at === undefined) return cron.latest(nowMs) < changedMs ? startedMs : cron.latest(nowMs);
     const timeMs = typeof at === 'string' ? parseTimeMs(at) : at.getTime();
     if (timeMs === undefined || !(timeMs > 0)) {
@@ -239,7 +252,8 @@ export class JobControl {
       const fact = `lies before the expression was changed, at ${iso(changedMs)}, and the job may have run at another time`;
       throw invalidArgument(`${iso(timeMs)} ${fact}; ${forceAdvice}`);
     }
-    if (cron.next(timeMs - 1) === timeMs) return timeMs;
+    const isScheduledTime = cron.next(timeMs - 1) === timeMs;
+    if (isScheduledTime) return timeMs;
     const nearest = `the nearest are ${iso(cron.latest(timeMs))} and ${iso(cron.next(timeMs))}`;
     throw invalidArgument(
       `${iso(timeMs)} is no time of "${cron.expression}" in ${cron.timeZone}; ${nearest}; ${forceAdvice}`,
@@ -251,12 +265,14 @@ export class JobControl {
     const { clock } = this.#context;
     const { occurrence, attempt } = wanted;
     const isOwn = ({ request }: Read): boolean => request?.occurrence === occurrence && request.attempt === attempt;
+    // Only the first write is declared as an operator's action; the others renew it.
     let act: ReturnType<typeof declare> | undefined = declare('job run');
     let [freeSinceMs, recordRevision] = [0, -1n];
     const poll = async (): Promise<Read | undefined> => {
       const state = await this.#read({}, occurrence);
       if (lastAttempt({ name: occurrence }, state) >= attempt) return state;
       const leftMs = (state.request?.untilMs ?? 0) - state.nowMs;
+      // The time limit starts again while the request is behind another run or another operator's request.
       const isBehindOther = state.isLocked || state.modRevision !== recordRevision || (leftMs > 0 && !isOwn(state));
       if (isBehindOther) freeSinceMs = clock.monotonicMs();
       recordRevision = state.modRevision;
@@ -266,6 +282,7 @@ export class JobControl {
         const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule, or restart one whose run hangs`;
         throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
       }
+      // The key has room for one request. This one is stored once another has expired, and renewed after half its time.
       if (state.scheduled === undefined || leftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
       const request = { ...wanted, untilMs: state.nowMs + requestMs };
       if (await this.#store.writeSchedule({ ...state, request }, state, {}, act)) act = undefined;
@@ -274,6 +291,7 @@ export class JobControl {
     return await this.#poll(poll, signal);
   }
 
+  /** Requests the attempt, and waits for its result. `hadSucceeded`: an earlier one succeeded, and this is forced. */
   async #runAttempt(
     { occurrence, attempt }: Omit<RunRequest, 'untilMs'>,
     hadSucceeded: boolean,
@@ -297,6 +315,7 @@ export class JobControl {
       const message = `${this.#subject} ${outcome} for ${occurrence} on ${formatIdentity(run)}: ${run.error ?? 'its process crashed or was cut off'}`;
       throw new LeaseError('job_failed', message, { cause: run, mayHaveApplied: true });
     }
+    // The record has only the last five runs, and this is no longer one. It still shows whether any attempt succeeded.
     if (!hadSucceeded && findStarted({ name: occurrence }, state)?.succeeded === true) return { occurrence, attempt };
     const message = `${this.#subject} has run for ${occurrence}, but later runs have replaced its result`;
     throw new LeaseError(hadSucceeded ? 'unknown' : 'job_failed', message, { mayHaveApplied: true });
@@ -336,6 +355,7 @@ function exists({ record, scheduleRevision }: JobState): boolean {
   return record !== undefined || scheduleRevision !== 0n;
 }
 
+/** Returns the request metadata by which a member recognizes a write as an operator's action. */
 function declare(act: JobAct): Readonly<Record<string, string>> {
   return { [administrativeKey]: act };
 }

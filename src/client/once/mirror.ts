@@ -1,7 +1,10 @@
 /**
- * A schedule's copy of its job's keys: the last read, and what the watches have shown since. With it, an instance sees
- * without a request that another has started a run. The copy can be late, so it only decides how long to wait; every
- * write follows a read.
+ * The copy that an instance of `client.schedule` keeps of its job's keys (../listing/jobs.ts): the last read, plus the
+ * puts that its watches have shown since. With it, the instance sees without a request that another has started a run.
+ * The copy can be late, so it only decides how long to wait; every write follows a read.
+ *
+ * The instance gets the state from `observe`, or from `refresh` if the copy is unusable, and then waits with
+ * `untilChange`. A change between the two calls is not missed: it ends that wait at once.
  */
 import { onAbort } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
@@ -34,9 +37,11 @@ export class JobMirror {
   readonly #name: string;
   readonly #stop: AbortSignal;
   #read: (Observation & { readonly at: Instant }) | undefined;
+  /** False during a read, and whenever the copy may lack a change. */
   #isValid = false;
   /** The latest puts since the last read began. */
   #puts: { record?: Put; schedule?: Put } = {};
+  /** Aborts at the first change after the last call of `observe` or `refresh`. */
   #change = new AbortController();
 
   /** `stop` ends the watches and every wait. */
@@ -55,12 +60,13 @@ export class JobMirror {
     return observation;
   }
 
+  /** Ends any wait, and makes `observe` ask for a read. */
   invalidate(): void {
     this.#isValid = false;
     this.#change.abort(null);
   }
 
-  /** Undefined if the keys must be read. Waits end at the first change after this call or `refresh`. */
+  /** Returns the copy, or undefined if the keys must be read. */
   observe(): Observation | undefined {
     if (this.#change.signal.aborted) this.#change = new AbortController();
     if (this.#read === undefined || !this.#isValid) return undefined;
@@ -69,7 +75,7 @@ export class JobMirror {
     return state && { state, nowMs: this.#read.nowMs + ageMs };
   }
 
-  /** Undefined if a value is not a job's, which a read reports. */
+  /** Applies the newer puts to a read. Returns undefined if one is not a job's value; the next read reports that. */
   #withPuts(read: JobState): JobState | undefined {
     const { record: recordKv, schedule: scheduleKv } = this.#puts;
     let state = read;
@@ -81,6 +87,7 @@ export class JobMirror {
     if (recordKv !== undefined && recordKv.modRevision > read.revision) {
       const record = decodeJobRecord(recordKv.bytes);
       if (record === undefined) return undefined;
+      // The lock is not watched here, so it counts as held while the record shows a run in progress.
       state = { ...state, record, revision: recordKv.modRevision, isLocked: record.lastRun.result === 'running' };
     }
     return state;
@@ -104,14 +111,17 @@ export class JobMirror {
       },
       onEnd: (how) => {
         if (how === 'closed') return;
-        // A read reports an error that would stop the job too, long before its next run.
+        // The cause, such as a missing permission, may stop the job too. A read now reports it before the next run.
         this.invalidate();
         void sleep(this.#pool.context.clock, readIntervalMs, signal).then(() => this.#follow(which, key));
       },
     });
   }
 
-  /** Runs `wait` with a signal that aborts at the next change, or after `ms`. */
+  /**
+   * Resolves at the next change, after `ms`, or when the copy gets too old. With `wait`, it instead resolves when that
+   * function does, and passes it a signal that aborts at those events.
+   */
   async untilChange(ms: number, wait?: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { clock } = this.#pool.context;
     const [start, end] = [readClocks(clock), new AbortController()];
@@ -132,10 +142,14 @@ export class JobMirror {
     }
   }
 
-  /** Waits until the lock that `state` shows may be free. A holder that crashes writes nothing, but its key ends. */
+  /**
+   * Waits until the job's lock may be free. A run normally ends with a put of the record, which is a change. A holder
+   * that crashes writes nothing, so this also watches for the deletion of its lock's key.
+   */
   async untilUnlocked({ state, nowMs }: Observation): Promise<void> {
     const { clock } = this.#pool.context;
-    // The copy may show a run that crashed long ago. A delay would then cost this instance its turn for the next run.
+    // The copy may show a run that crashed long ago. Delaying the watch would then let other instances take the next
+    // run first, so it is delayed only for a run that has just started.
     const run = state.record?.lastRun;
     const isNewRun = run?.result === 'running' && nowMs < run.startedAt + lockWatchDelayMs;
     const change = this.#change.signal;
@@ -146,6 +160,7 @@ export class JobMirror {
       await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);
       await watch.batch().catch(() => sleep(clock, lockWatchDelayMs, signal));
     });
+    // No put has ended the wait, so the copy still shows the lock as held. Only a read can tell.
     if (!change.aborted) this.invalidate();
   }
 }

@@ -1,15 +1,18 @@
 /**
- * Implements `client.once`. A call reads the job's record, and skips if its occurrence has been started. Otherwise it
- * takes the job's lock, records the start on condition that the record is unchanged, and runs the job. While the lock
- * is held by another run, it reads again at intervals. ../listing/jobs.ts describes the keys and their terms.
+ * Implements `client.once`, which runs a job unless another call has run it for the same *occurrence*. There are three
+ * kinds of call, which differ in how they find their occurrence (`CallKind`):
  *
- * The type of the request's `schedule` says how the call finds its occurrence:
+ * - `every: '1h'` (every-call.ts): the period in which the call was made, such as the hour from 03:00.
+ * - `cron: '30 2 * * *'` (cron-call.ts): the expression's latest time, such as 02:30 today.
+ * - `occurrence: '2027-01-04'` (named-call.ts): that name.
  *
- * - A number is the period of `every`. The occurrence is the period in which the call was made (job-time.ts).
- * - A `Cron` is an expression. The occurrence is its time for this call (`timeOfCall`). The call also advances the
- *   job's stored schedule, by which the cluster judges whether the job is overdue.
- * - A string is the name of the occurrence, and may be a time. If the job also runs by `cron` or `every`, a call that
- *   names a time is a *backfill*: an extra call for that time (docs/decisions/0075).
+ * The steps are the same for all kinds (`#attempt`):
+ *
+ * 1. Read the job's keys (../listing/jobs.ts), whose record shows which occurrences have been started.
+ * 2. Skip if this occurrence is one of them, or if an operator has paused the job.
+ * 3. Take the job's lock, and record the start on condition that the keys are unchanged (start.ts). If the lock is not
+ *    free or the keys have changed, sleep and go back to step 1, until the timeout.
+ * 4. Run the job, record its result and release the lock (run.ts).
  *
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped), F12 (runs do not overlap).
  */
@@ -21,120 +24,92 @@ import { channels } from '../diagnostics.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
-import { activePause } from '../listing/job-status.ts';
-import { clusterTimeMs, parseTimeMs, type ScheduleValue } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
-import { readWithTime } from './cluster-time.ts';
-import { Cron } from './cron.ts';
-import {
-  agreementMsOf,
-  asStoredMs,
-  firstUnmissedMs,
-  hasExpression,
-  missedBetween,
-  timeOfCall,
-  withPosition,
-} from './due.ts';
-import { isRunOf, occurrenceNamed, stateOf, storedCron } from './history.ts';
-import { JobTime } from './job-time.ts';
-import { type Occurrence, occurrenceAt, periodOf, toleranceMs } from './occurrences.ts';
-import type { Job, OnceRequest } from './options.ts';
-import { isInPause, skipPauses } from './pauses.ts';
-import { type JobState, RecordStore } from './record.ts';
+import type { Call, CallKind, CallState } from './call-kind.ts';
+import { CronCall } from './cron-call.ts';
+import { EveryCall } from './every-call.ts';
+import { isRunOf, stateOf } from './history.ts';
+import { NamedCall } from './named-call.ts';
+import type { Job, OnceKind, OnceRequest } from './options.ts';
+import { RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
 import { type OnceParts, Starter } from './start.ts';
 
-/** What one read has shown. */
-interface Observation extends JobState {
-  readonly occurrence: Occurrence;
-  /**
-   * This call recorded the last start, but did not run the job, for example because it lost the lock. The occurrence
-   * then still counts as new for this call.
-   */
-  readonly isOwnStart: boolean;
-}
-
-/** The default timeout of a call that names its occurrence, and so has no period to wait for. */
-const namedTimeoutMs = 3_600_000;
 /** The longest default wait of a client that has never reached the cluster, and whose endpoints may be wrong. */
 const unreachedMsMax = 60_000;
 /** The longest that a call takes to record its start, on a healthy cluster. */
 const startMsMax = 2_000;
-/** A job that has started no period for this long no longer runs by `every`. */
-const periodAgeMsMax = 86_400_000;
 
 /** One call of `client.once`. */
 export class OnceCall {
   readonly #parts: OnceParts;
   readonly #request: OnceRequest;
   readonly #store: RecordStore;
-  readonly #called: Instant;
   readonly #starter: Starter;
-  /** Set for a job with `every`. */
-  readonly #time: JobTime | undefined;
-  /** With a cron expression, how far the cluster's time is ahead of a caller's clock that is clearly wrong. */
-  #offsetMs = 0;
-  readonly #defaultTimeoutMs: number;
-  #observation: Observation | undefined;
+  readonly #called: Instant;
+  readonly #kind: CallKind;
   /** The default timeout counts from here: the call, or the last time that its occurrence was seen running. */
   #waitStart: Instant;
 
   constructor(parts: OnceParts, request: OnceRequest) {
-    const { name, schedule, subject } = request;
     this.#parts = parts;
     this.#request = request;
-    this.#store = new RecordStore(parts.context, name);
+    this.#store = new RecordStore(parts.context, request.name);
     this.#starter = new Starter(parts, request, this.#store);
     this.#called = readClocks(parts.context.clock);
     this.#waitStart = this.#called;
-    const job = { subject, keyText: this.#store.keyText };
-    this.#time = typeof schedule === 'number' ? new JobTime(parts, job, schedule, this.#called) : undefined;
-    this.#defaultTimeoutMs = defaultTimeoutMs(schedule, this.#called.wallMs);
+    this.#kind = createKind(request.kind, {
+      parts,
+      subject: request.subject,
+      store: this.#store,
+      starter: this.#starter,
+      called: this.#called,
+      settings: () => this.#settings(),
+    });
   }
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
     const outcome = await this.#startOrSkip();
-    if (!('held' in outcome)) {
+    if (isSkipped(outcome)) {
       if (channels.jobSkip.hasSubscribers) channels.jobSkip.publish({ name: this.#request.name, ...outcome });
       return outcome;
     }
-    const { period, lastRun } = outcome.record;
-    const revoked = this.#time?.revokeLeases((lease) => lease !== period?.lease);
+    const cleanup = this.#kind.afterStart?.(outcome.record);
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, outcome);
     this.#parts.load.count++;
     try {
-      return { ran: true, occurrence: lastRun.occurrence, value: await run.run(job) };
+      return { ran: true, occurrence: outcome.record.lastRun.occurrence, value: await run.run(job) };
     } finally {
       this.#parts.load.count--;
-      await revoked;
+      await cleanup;
     }
   }
 
-  /** Repeats `#attempt` until it has a final result or the timeout has passed. */
+  /** Repeats `#attempt`, also through outages, until it has a final result or the timeout has passed. */
   async #startOrSkip(): Promise<Started | Skipped> {
     const { context } = this.#parts;
     const { options, subject, timeoutMs } = this.#request;
-    let pending: Skipped | undefined;
+    let lastSkip: Skipped | undefined;
     for (let polls = 0; ; polls++) {
       try {
         const outcome = await this.#attempt();
-        if ('held' in outcome) return outcome;
-        const mayChange = outcome.reason === 'busy' || (outcome.reason === 'running' && options.retry === true);
+        if (!isSkipped(outcome)) return outcome;
         if (outcome.reason === 'running') this.#waitStart = readClocks(context.clock);
-        if (!mayChange || (this.#remainingMs() <= 0 && !this.#mayBeStarting(outcome))) return outcome;
+        if (!this.#shouldWait(outcome)) return outcome;
         this.#rejectOwnWait();
-        pending = outcome;
+        lastSkip = outcome;
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
         const isOver = this.#remainingMs() <= 0;
-        // The timeout has cut short the last of several reads.
-        if (isOver && error.retryable && pending !== undefined) return pending;
+        // The timeout has cut this attempt short. That is no outage, so the result of the previous attempt stands.
+        if (isOver && error.retryable && lastSkip !== undefined) return lastSkip;
+        // The job has not run, even if the request that failed may have been applied.
         if (isOver || !error.retryable) throw this.#store.explain(subject, withFlags(error, { mayHaveApplied: false }));
-        pending = undefined;
+        lastSkip = undefined;
         recordRetry(context, subject, error);
         if (polls === 0 && timeoutMs === undefined && !context.calls.hasReachedCluster) {
           warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
@@ -146,13 +121,35 @@ export class OnceCall {
     }
   }
 
-  /**
-   * Whether another call may have just taken the lock, and not yet recorded its start. `busy` would then hide that the
-   * occurrence is about to run. So even a call with a timeout of 0 reads again, for up to `startMsMax`.
-   */
-  #mayBeStarting({ reason, lastRun }: Skipped): boolean {
-    const isRecent = elapsedMs(this.#parts.context.clock, this.#called) < startMsMax;
-    return this.#request.timeoutMs === 0 && reason === 'busy' && lastRun?.result !== 'running' && isRecent;
+  /** Takes steps 1 to 3 once. */
+  async #attempt(): Promise<Started | Skipped> {
+    const kind = this.#kind;
+    const state = await kind.read();
+    // An earlier attempt may have recorded the start and then lost the lock, before it ran the job. The occurrence is
+    // then still new for this call.
+    const status = this.#starter.isOwnStart(state) ? 'new' : stateOf(state.occurrence, state);
+    const repeats = this.#request.options.retry === true && (status === 'failed' || status === 'unknown');
+    if (status !== 'new' && !repeats) {
+      await kind.afterSkip?.(state, status);
+      return this.#skip(status, state);
+    }
+    kind.checkOccurrence?.(state);
+    if (kind.isPaused(state)) return this.#skip('paused', state);
+    if (state.isLocked) return this.#skip('busy', state);
+    const started = await this.#starter.start(kind.startRequest(state), () => this.#settings());
+    return started ?? this.#skip('busy', state);
+  }
+
+  /** A call waits for the job's lock. With `retry`, it also waits for a run of its own occurrence, which may fail. */
+  #shouldWait({ reason, lastRun }: Skipped): boolean {
+    const { options, timeoutMs } = this.#request;
+    const mayChange = reason === 'busy' || (reason === 'running' && options.retry === true);
+    if (!mayChange) return false;
+    if (this.#remainingMs() > 0) return true;
+    // If the lock is held and no run is recorded, another call may be about to record the start of this occurrence.
+    // The result `busy` would hide that the occurrence runs. So even a call with a timeout of 0 waits briefly.
+    const mayBeStarting = reason === 'busy' && lastRun?.result !== 'running';
+    return timeoutMs === 0 && mayBeStarting && elapsedMs(this.#parts.context.clock, this.#called) < startMsMax;
   }
 
   /**
@@ -172,7 +169,7 @@ export class OnceCall {
     const { clock, calls } = this.#parts.context;
     const { timeoutMs } = this.#request;
     if (timeoutMs !== undefined) return timeoutMs - elapsedMs(clock, this.#called);
-    const fullMs = this.#defaultTimeoutMs;
+    const fullMs = this.#kind.defaultTimeoutMs;
     return (calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax)) - elapsedMs(clock, this.#waitStart);
   }
 
@@ -187,140 +184,7 @@ export class OnceCall {
     return { signal: options.signal, timeout: isBound ? remainingMs : undefined };
   }
 
-  async #attempt(): Promise<Started | Skipped> {
-    const { options, schedule } = this.#request;
-    const observation = await this.#observe();
-    const { occurrence, isLocked, isOwnStart } = observation;
-    const state = isOwnStart ? 'new' : stateOf(occurrence, observation);
-    const repeats = options.retry === true && (state === 'failed' || state === 'unknown');
-    if (state !== 'new' && !repeats) {
-      if (state !== 'superseded') await this.#passTime(observation, state === 'unknown');
-      return this.#skip(state, observation);
-    }
-    this.#rejectFutureTime(observation);
-    if (this.#isPaused(observation)) return this.#skip('paused', observation);
-    if (isLocked) return this.#skip('busy', observation);
-    const [time, cron] = [this.#time, schedule instanceof Cron ? schedule : undefined];
-    const offsetMs = time?.clusterOffsetMs ?? this.#offsetMs;
-    const value = cron && this.#scheduleAfter(cron, observation);
-    const request = { state: observation, occurrence, offsetMs, time, cron, value };
-    const started = await this.#starter.start(request, () => this.#settings());
-    return started ?? this.#skip('busy', observation);
-  }
-
-  /**
-   * Whether the call names a time, and the job runs by `cron` or `every` at `atMs`. The regular calls of such a job
-   * name no occurrence, so this one is a backfill. For any other job, a call that names a time may be its regular call.
-   */
-  #isBackfill({ scheduled, record }: Observation, atMs: number): boolean {
-    const { schedule } = this.#request;
-    if (typeof schedule !== 'string' || parseTimeMs(schedule) === undefined) return false;
-    return scheduled !== undefined || (record?.period?.startMs ?? 0) > atMs - periodAgeMsMax;
-  }
-
-  /**
-   * A backfill with a mistyped date could record a future time as run, and the job would skip that time when it comes.
-   * So a backfill must name a past time, within the tolerance for clocks.
-   */
-  #rejectFutureTime(observation: Observation): void {
-    const { clocksMs, scheduled, occurrence } = observation;
-    const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#parts.context.clock.wallMs()));
-    if (!this.#isBackfill(observation, nowMs)) return;
-    const earlyMs = scheduled ? agreementMsOf(storedCron(scheduled), nowMs) : toleranceMs(Number.POSITIVE_INFINITY);
-    if ((parseTimeMs(occurrence.name) as number) <= nowMs + earlyMs) return;
-    const remedy = `it is now ${occurrenceAt(nowMs).name}; give a past time, or a name that is no time`;
-    throw invalidArgument(`${occurrence.name} lies in the future of ${this.#request.subject}: ${remedy}`);
-  }
-
-  /**
-   * Whether a pause prevents this run. While the job is paused, only a backfill runs. After the pause, a late call with
-   * `cron` still does not run a time that lay within it.
-   */
-  #isPaused(observation: Observation): boolean {
-    const { pauses, clocksMs, occurrence } = observation;
-    const pause = activePause(pauses, clusterTimeMs(clocksMs, this.#parts.context.clock.wallMs()));
-    if (pause !== undefined) return !this.#isBackfill(observation, pause.fromMs);
-    return this.#request.schedule instanceof Cron && isInPause(occurrence.startMs as number, pauses);
-  }
-
-  /**
-   * A call with `cron` skips its time if a backfill has started it, or if it may have run (`isUnknown`). The stored
-   * schedule may still expect that time, and the job would become overdue. So this advances the schedule past it.
-   */
-  async #passTime(observation: Observation, isUnknown: boolean): Promise<void> {
-    const { schedule } = this.#request;
-    const { scheduled, occurrence } = observation;
-    if (!(schedule instanceof Cron) || scheduled === undefined || !hasExpression(scheduled, schedule)) return;
-    if (scheduled.nextMs > (occurrence.startMs as number)) return;
-    const value = this.#scheduleAfter(schedule, observation, isUnknown);
-    await this.#store.writeSchedule(value, observation, this.#settings());
-  }
-
-  async #observe(): Promise<Observation> {
-    const { schedule } = this.#request;
-    if (schedule instanceof Cron) return await this.#observeScheduled(schedule);
-    const name = typeof schedule === 'string' ? schedule : undefined;
-    const read = (): Promise<JobState> => this.#store.read(this.#settings(), name);
-    const last = this.#observation;
-    let state = await read();
-    if (last === undefined && this.#time?.isImprecise(state)) state = await read();
-    const isOwnStart = this.#starter.isOwnStart(state);
-    if (typeof schedule === 'string') return { ...state, occurrence: occurrenceNamed(schedule, state), isOwnStart };
-    // A call that reads again keeps the period that it found first. The exception is etcd, which reports no clocks.
-    // There the job's time derives from the record, so it is measured again if another call has changed the record.
-    const keepsPeriod =
-      last !== undefined && (isOwnStart || last.clocksMs.length > 0 || last.modRevision === state.modRevision);
-    if (keepsPeriod) return { ...state, occurrence: last.occurrence, isOwnStart };
-    const time = this.#time as JobTime;
-    await time.measure(state, this.#settings());
-    this.#observation = { ...state, occurrence: periodOf(time.calledMs, schedule, state.record?.period), isOwnStart };
-    return this.#observation;
-  }
-
-  async #observeScheduled(cron: Cron): Promise<Observation> {
-    const { context } = this.#parts;
-    const agreementMs = agreementMsOf(cron, this.#called.wallMs);
-    const read = {
-      context,
-      store: this.#store,
-      subject: this.#request.subject,
-      lastOffsetMs: this.#offsetMs,
-      agreementMs,
-    };
-    const { state, offsetMs } = await readWithTime(read, this.#settings());
-    this.#offsetMs = offsetMs;
-    // Measured back from now, because the caller's clock may have been corrected since the call.
-    const calledMs = context.clock.wallMs() + offsetMs - (context.clock.monotonicMs() - this.#called.monotonicMs);
-    // An instance with other time zone data may have run this local time at another instant, which is then used.
-    const timeMs = asStoredMs(cron, state.scheduled, timeOfCall(cron, Math.floor(calledMs)));
-    const occurrence = this.#observation?.occurrence ?? occurrenceAt(timeMs);
-    this.#observation = { ...state, occurrence, isOwnStart: this.#starter.isOwnStart(state) };
-    return this.#observation;
-  }
-
-  /**
-   * Returns the schedule's value once this call's time is done. It tells operators when the job is due next, and which
-   * times have passed without a run. With `givesUpOwn`, this call's time is one of those.
-   */
-  #scheduleAfter(cron: Cron, observation: Observation, givesUpOwn = false): ScheduleValue {
-    const { occurrence, scheduled, pauses } = observation;
-    const timeMs = occurrence.startMs as number;
-    if (scheduled === undefined || !hasExpression(scheduled, cron)) return withPosition(observation, cron, timeMs, {});
-    if (timeMs <= scheduled.afterMs) return observation;
-    const { catchUpMs } = scheduled;
-    const afterMs = skipPauses(cron, scheduled.afterMs + cron.lagMs(scheduled), pauses, timeMs);
-    // A `client.schedule` with `catchUp` may still have earlier times to run. Advancing the schedule past them would
-    // lose them, so the call is rejected.
-    const owedMs = firstUnmissedMs(cron, afterMs, timeMs, catchUpMs);
-    if (owedMs < timeMs) {
-      const remedy = 'start an instance with the schedule first, or give up its times with "leasectl unschedule"';
-      throw invalidArgument(`${this.#request.subject} is still to make up ${occurrenceAt(owedMs).name}; ${remedy}`);
-    }
-    const missed = missedBetween(cron, afterMs, givesUpOwn ? timeMs + 1 : timeMs, observation);
-    return withPosition(observation, cron, timeMs, { catchUpMs, missed });
-  }
-
-  #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: Observation): Skipped {
+  #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: CallState): Skipped {
     const by = scheduled === undefined ? '' : ` by ${JSON.stringify(scheduled.cron)} in ${scheduled.timeZone}`;
     const lastRun = record?.lastRun;
     const where = lastRun === undefined ? '' : ` on ${formatIdentity(lastRun)}`;
@@ -339,9 +203,11 @@ export class OnceCall {
   }
 }
 
-/** One period, which for a cron expression is the interval after the call's time. */
-function defaultTimeoutMs(schedule: OnceRequest['schedule'], calledMs: number): number {
-  if (!(schedule instanceof Cron)) return typeof schedule === 'string' ? namedTimeoutMs : schedule;
-  const timeMs = timeOfCall(schedule, calledMs);
-  return schedule.next(timeMs) - timeMs;
+function createKind(kind: OnceKind, call: Call): CallKind {
+  if (kind.type === 'every') return new EveryCall(call, kind.everyMs);
+  return kind.type === 'cron' ? new CronCall(call, kind.cron) : new NamedCall(call, kind.name);
+}
+
+function isSkipped(outcome: Started | Skipped): outcome is Skipped {
+  return 'ran' in outcome;
 }

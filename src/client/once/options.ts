@@ -117,7 +117,7 @@ export const onceUsage =
 export const scheduleUsage =
   'await client.schedule(job, { cron, timeZone, catchUp, attempts, onError, maxHold, ttl, label, timeout, signal }, callback)';
 
-/** What starting and running a job needs. */
+/** The checked arguments that `once` and `schedule` have in common. */
 export interface JobRequest {
   readonly name: string;
   /** Names the job in messages. */
@@ -126,9 +126,14 @@ export interface JobRequest {
   readonly options: LockOptions;
 }
 
+/** Which of the options `every`, `cron` and `occurrence` a call of `once` has given. */
+export type OnceKind =
+  | { readonly type: 'every'; readonly everyMs: number }
+  | { readonly type: 'cron'; readonly cron: Cron }
+  | { readonly type: 'named'; readonly name: string };
+
 export interface OnceRequest extends JobRequest {
-  /** The length of a period in milliseconds, the name of an occurrence, or a cron expression. */
-  readonly schedule: number | string | Cron;
+  readonly kind: OnceKind;
   readonly timeoutMs: number | undefined;
   readonly options: OnceSettings;
 }
@@ -141,14 +146,17 @@ export interface ScheduleRequest extends JobRequest {
   readonly options: ScheduleOptions;
 }
 
-/** Throws an error that adds the right call to the mistake. */
+/** Throws an error that states the mistake, followed by an example of a correct call. */
 type Reject = (mistake: string) => never;
 
 const occurrenceLengthMax = 100;
-/** When summer time starts, two calls of a scheduler in local time can fall into one longer period. */
+/**
+ * A day is shorter when summer time starts, so two daily calls of a scheduler in local time could fall into one period
+ * of 24 hours, and the second would be skipped. Longer periods than this need a cron expression.
+ */
 const everyMsMax = 3_600_000;
 
-/** Throws `invalid_argument`, also for options that only a call that runs the job would use. */
+/** Throws `invalid_argument`. It checks all options, so a mistake also shows in a call that would skip the job. */
 export function parseOnceRequest(name: string, options: OnceOptions): OnceRequest {
   const reject: Reject = (mistake) => {
     throw usageError(
@@ -157,18 +165,12 @@ export function parseOnceRequest(name: string, options: OnceOptions): OnceReques
         "or { every: '1h' }, or { occurrence: '2027-01-04' }",
     );
   };
-  const schedule = parseOnceSchedule(options, reject);
-  const job = parseJob(name, options, reject);
-  return {
-    ...job,
-    schedule,
-    timeoutMs: parseTimeoutMs(options.timeout),
-    options,
-  };
+  const kind = parseOnceKind(options, reject);
+  return { ...parseJob(name, options, reject), kind, timeoutMs: parseTimeoutMs(options.timeout), options };
 }
 
 /** Parses the options that say what is to run once. */
-export function parseOnceSchedule(options: OnceOptions, reject: Reject): OnceRequest['schedule'] {
+export function parseOnceKind(options: OnceOptions, reject: Reject): OnceKind {
   const { cron, timeZone, every, occurrence } = options;
   if ([cron, every, occurrence].filter((each) => each !== undefined).length !== 1) {
     reject('give one of cron, every and occurrence');
@@ -178,14 +180,14 @@ export function parseOnceSchedule(options: OnceOptions, reject: Reject): OnceReq
     if (hostZone !== undefined) {
       reject(`this host's time is not UTC, so give the time zone of its scheduler: ${hostZone} or UTC`);
     }
-    return parseCron(cron, timeZone ?? 'UTC', reject);
+    return { type: 'cron', cron: parseCron(cron, timeZone ?? 'UTC', reject) };
   }
   if (timeZone !== undefined) reject('a time zone needs a cron expression');
-  if (occurrence === undefined) return parseEveryMs(every as string, reject);
+  if (occurrence === undefined) return { type: 'every', everyMs: parseEveryMs(every as string, reject) };
   if (occurrence === '' || occurrence.length > occurrenceLengthMax) {
     reject(`occurrence must have 1 to ${occurrenceLengthMax} characters`);
   }
-  return occurrence;
+  return { type: 'named', name: occurrence };
 }
 
 function parseEveryMs(every: string, reject: Reject): number {

@@ -5,25 +5,12 @@
  */
 import { activePause, overdueMs } from '../listing/job-status.ts';
 import type { MissedTimes, ScheduleValue } from '../listing/jobs.ts';
-import type { Cron } from './cron.ts';
 import { firstUnmissedMs, hasExpression, missedBetween, withAttempts, withPosition } from './due.ts';
 import { lastAttempt, occurrenceNamed } from './history.ts';
-import type { Observation } from './mirror.ts';
 import { type Occurrence, occurrenceAt } from './occurrences.ts';
 import type { ScheduleRequest } from './options.ts';
 import { nextPauseMs } from './pauses.ts';
-
-/** An observation, and where this instance stands in it. */
-export interface Position extends Observation {
-  /** This instance's expression, or first the stored one while that owes a time. */
-  readonly cron: Cron;
-  /** The times of the expression after this one are still to run. */
-  readonly afterMs: number;
-  /** Whether the cluster has had this instance's expression. */
-  readonly wasStored: boolean;
-  /** The last start is this instance's, which then could not run the job. */
-  readonly isOwnStart: boolean;
-}
+import type { Position } from './position.ts';
 
 export interface RunPlan {
   readonly type: 'run';
@@ -45,8 +32,10 @@ export interface StorePlan {
   readonly missed?: MissedTimes | undefined;
 }
 
-export type Plan =
-  RunPlan | StorePlan | { readonly type: 'idle'; readonly untilMs: number } | { readonly type: 'locked' };
+export type Work = RunPlan | StorePlan;
+
+/** `idle`: there is no work before `untilMs`. `locked`: there is work, but the job's lock is held. */
+export type Plan = Work | { readonly type: 'idle'; readonly untilMs: number } | { readonly type: 'locked' };
 
 type Rules = Pick<ScheduleRequest, 'attempts' | 'catchUpMs'>;
 

@@ -72,6 +72,7 @@ export class RecordStore {
   readonly #context: ClientContext;
   readonly #key: Uint8Array;
   readonly #scheduleKey: Uint8Array;
+  /** The keys of the job's lock. */
   readonly #queue: WireRange;
   readonly #archive: WireRange;
 
@@ -114,9 +115,10 @@ export class RecordStore {
     const success = [{ key: this.#key }, this.#queue, { key: this.#scheduleKey }, ...archiveKeys].map(toRangeOp);
     const sent = readClocks(clock);
     const response = await calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
-    const [kv, scheduleKv] = [firstKv(response, 0), firstKv(response, 2)];
-    const candidates = response.responses[1]?.responseRange?.kvs.filter((each) => isCandidate(this.#queue, each)) ?? [];
-    const lockTokens = candidates.map(({ createRevision }) => createRevision);
+    const [[kv] = [], queueKvs = [], [scheduleKv] = [], ...archiveKvs] = response.responses.map(
+      ({ responseRange }) => responseRange?.kvs ?? [],
+    );
+    const lockTokens = queueKvs.filter((each) => isCandidate(this.#queue, each)).map((each) => each.createRevision);
     const record = kv && decodeJobRecord(kv.value, lockTokens);
     if (kv !== undefined && record === undefined) throw noRecordError(kv.key);
     const value = scheduleKv === undefined ? noSchedule : decodeScheduleValue(scheduleKv.value);
@@ -131,9 +133,7 @@ export class RecordStore {
       record,
       scheduleRevision: scheduleKv?.modRevision ?? 0n,
       modRevision: kv?.modRevision ?? 0n,
-      archived: names
-        .flatMap((_, index) => firstKv(response, 3 + index) ?? [])
-        .map((each) => this.#decodeArchived(each)),
+      archived: archiveKvs.flat().map((each) => this.#decodeArchived(each)),
       isLocked: lockTokens.length > 0,
       recoveredMs: wasRecovered ? recoveryMs : 0,
       clocksMs,
@@ -203,7 +203,8 @@ export class RecordStore {
   }
 
   /**
-   * Returns the operations that add an occurrence to the archive, and delete its oldest key if `archiveMs` has passed.
+   * Returns the operations that add an occurrence to the archive. They also delete the archive's oldest key, if that is
+   * older than `archiveMs`.
    */
   async archiveOps({ occurrence, ...state }: NamedOccurrence, settings: CallSettings): Promise<Ops> {
     const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
@@ -214,13 +215,13 @@ export class RecordStore {
     const value = JSON.stringify({ ...state, atMs });
     const key = this.#archiveKey(identityOf(occurrence));
     const oldest = firstKv(response, 0);
-    const isOver =
+    const hasExpired =
       oldest !== undefined &&
       Buffer.compare(oldest.key, key) !== 0 &&
       this.#decodeArchived(oldest).atMs + archiveMs < atMs;
     return [
       { requestPut: { key, value: toBytes(value) } },
-      ...(isOver ? [{ requestDeleteRange: { key: oldest.key } }] : []),
+      ...(hasExpired ? [{ requestDeleteRange: { key: oldest.key } }] : []),
     ];
   }
 

@@ -1,9 +1,13 @@
-/** Runs a job whose start has been recorded, records its result, and releases its lock. */
+/**
+ * Runs a job for `client.once` or `client.schedule`, after start.ts has taken the job's lock and recorded the start in
+ * the job's record (../listing/jobs.ts). It calls the job, records the result, and releases the lock. The result is
+ * `lost` if the lock ended before the job did, because another run may then have overlapped with this one.
+ */
 
 import { checkOnRead, onAbort } from '../abort.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
-import { channels, type JobRunMessage, trace, traces } from '../diagnostics.ts';
+import { channels, type JobRunMessage, type JobTraceMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import { type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
@@ -21,8 +25,9 @@ import type { RecordStore } from './record.ts';
 export interface Started {
   readonly held: Held;
   readonly record: JobRecord;
+  /** Of the record's key. */
   readonly modRevision: bigint;
-  /** It is recorded among the named occurrences, and not as the period. */
+  /** Whether the occurrence is the last of `record.named`. Otherwise it is `record.period`. */
   readonly isNamed: boolean;
 }
 
@@ -50,23 +55,8 @@ export class StartedRun {
     const { held, record } = this.#started;
     const { name, maxHoldMs, subject } = this.#request;
     const start = readClocks(this.#context.clock);
-    const jobContext = createJobContext(held, record.lastRun, stop);
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
-    const scope = { context: this.#context, key: held.acquired.key, isHolding: () => held.held() };
-    const { occurrence, attempt, token } = jobContext;
-    const traceJob = async (): Promise<T> =>
-      await trace(
-        traces.job,
-        () => ({ name, occurrence, attempt, token }),
-        () => job(jobContext),
-      );
-    const runJob = async (): Promise<T> => {
-      const value = await runInScopes([scope], traceJob);
-      // A job may return early because of its signal, although its work is not done.
-      stop?.throwIfAborted();
-      return value;
-    };
-    const [outcome] = await Promise.allSettled([held.withinMaxHold(runJob)]);
+    const [outcome] = await Promise.allSettled([held.withinMaxHold(() => this.#call(job, stop))]);
     let loss = held.held() ? undefined : lostError(held.signal);
     const stopped: unknown = stop?.reason;
     held.stopMaxHold();
@@ -77,9 +67,11 @@ export class StartedRun {
       const error = result === 'succeeded' ? undefined : describeError(loss ?? stopped ?? thrown);
       return { ...record.lastRun, result, error, ...stderrOf(thrown), duration };
     };
+    // Any result but `lost` is recorded on condition that the cluster still has the lock.
     let problem = await this.#record(finished(), loss === undefined ? guardOf(held) : undefined);
     if (problem === 'refused' && loss === undefined) {
-      // The lock may have been unlocked unnoticed, or its lease may have ended after the job had finished.
+      // An operator may have removed the lock unnoticed during the run, which is then lost. Or only its lease has
+      // ended, after the job had finished, and the result stands. `release` rejects with `not_held` in the first case.
       loss = await held.release().then(
         () => undefined,
         (error) => (hasCode(error, 'not_held') ? error : undefined),
@@ -97,15 +89,30 @@ export class StartedRun {
     return outcome.value;
   }
 
+  /** Calls the job, with tracing, in a scope by which `isInOwnRun` recognizes the calls that the job makes. */
+  async #call<T>(job: Job<T>, stop: AbortSignal | undefined): Promise<T> {
+    const { held, record } = this.#started;
+    const jobContext = createJobContext(held, record.lastRun, stop);
+    const { occurrence, attempt, token } = jobContext;
+    const message = (): JobTraceMessage => ({ name: this.#request.name, occurrence, attempt, token });
+    const traceJob = async (): Promise<T> => await trace(traces.job, message, () => job(jobContext));
+    const scope = { context: this.#context, key: held.acquired.key, isHolding: () => held.held() };
+    const value = await runInScopes([scope], traceJob);
+    // A job may return early because of its signal, although its work is not done.
+    stop?.throwIfAborted();
+    return value;
+  }
+
   /**
-   * Tries while the lock is held, for up to one TTL, because the lock keeps the job from running anywhere. Resolves to
-   * the reason if the result was not recorded.
+   * Writes the result to the record. During an outage it retries while the lock is held, but only for one TTL, because
+   * the job can run nowhere until the lock is released. Resolves to undefined if it has written, to `refused` if the
+   * record has changed or `guard` has failed, and otherwise to the error.
    */
   async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
     const { held, record, modRevision, isNamed } = this.#started;
     const { subject } = this.#request;
     const { period, named } = record;
-    // A forced run that fails does not undo an earlier success.
+    // An operator can force another run of an occurrence that has succeeded. If that fails, the success still counts.
     const succeeded = lastRun.result === 'succeeded' || (isNamed ? named.at(-1) : period)?.succeeded === true;
     const finished: JobRecord = isNamed
       ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
@@ -128,7 +135,7 @@ export function isInOwnRun(context: ClientContext, name: string): boolean {
   return enclosingScopes().some((scope) => scope.context === context && isDirectlyUnder(queue, scope.key));
 }
 
-/** Unlike `held.guard`, it does not throw once the lock is lost. */
+/** The condition that the lock is held. Unlike `held.guard`, this does not throw once the lock is lost. */
 function guardOf({ acquired: { key, token, handle } }: Held): Guard {
   return { compare: heldCompares(key, token, handle.session.id) };
 }
@@ -151,7 +158,7 @@ function createJobContext(lock: Held, { occurrence, attempt }: JobRun, stop: Abo
   };
 }
 
-/** Like the lock's signal, it checks the lease when it is read. */
+/** A signal that aborts with the lock's or with `stop`. Like the lock's, it checks the lease when it is read. */
 function withStop(lock: Held, stop: AbortSignal): AbortSignal {
   const either = new AbortController();
   const unsubscribe = onAbort(stop, () => either.abort(stop.reason));
@@ -163,7 +170,7 @@ function withStop(lock: Held, stop: AbortSignal): AbortSignal {
   return either.signal;
 }
 
-/** The errors of `child_process.execFile` have this property, and so have those of `leasectl once`. */
+/** The end of an error's `stderr`, which the errors of `child_process.execFile` and of `leasectl once` have. */
 function stderrOf(error: unknown): Pick<JobRun, 'stderr'> {
   try {
     const { stderr } = Object(error) as { readonly stderr?: unknown };

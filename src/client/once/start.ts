@@ -1,11 +1,16 @@
 /**
- * Starts a run of a job: takes the job's lock, and records the start on condition that the job's keys are as they were
- * read.
+ * Starts a run for `client.once` or `client.schedule`. The caller has read the job's keys (../listing/jobs.ts), and
+ * decided to run an occurrence. This takes the job's lock, and records the start on condition that the keys are still
+ * as they were read. So of several callers that have decided alike, only one runs the job.
+ *
+ * A start can be recorded although its job never runs: the response may be lost, or the lock just after the write.
+ * Others cannot tell that from a crash. The caller can (`isOwnStart`), and starts again without using up an attempt.
  * Invariants: F11 (an occurrence runs once), F12 (runs do not overlap), F14 (a scheduled time runs once).
  */
 import { LeaseError } from '../errors.ts';
 import {
   earlierRunsMax,
+  type JobRecord,
   type JobRun,
   jobLockName,
   type NamedOccurrence,
@@ -16,8 +21,9 @@ import type { Held } from '../lock/held.ts';
 import type { Locks } from '../lock/locks.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Cron } from './cron.ts';
+import type { TimingParts } from './etcd-time.ts';
 import { findStarted, isRunOf, withLatestPeriod, withNamed } from './history.ts';
-import type { JobTime, TimingParts } from './job-time.ts';
+import type { JobTime } from './job-time.ts';
 import { type Occurrence, periodHistory } from './occurrences.ts';
 import type { JobRequest } from './options.ts';
 import type { JobState, RecordStore } from './record.ts';
@@ -39,9 +45,9 @@ export interface StartRequest {
   readonly time?: JobTime | undefined;
   /** Set for a job with an expression. */
   readonly cron?: Cron | undefined;
-  /** By default the next one. */
+  /** The number of the attempt; by default one more than the last. */
   readonly attempt?: number | undefined;
-  /** The schedule's value, which is stored together with the start. */
+  /** A new value for the schedule's key, which is stored together with the start. */
   readonly value?: ScheduleValue | undefined;
 }
 
@@ -50,7 +56,7 @@ export class Starter {
   readonly #parts: OnceParts;
   readonly #request: JobRequest;
   readonly #store: RecordStore;
-  /** The tokens with which it may have recorded a start, although it has not run the job. */
+  /** The fencing tokens with which this caller may have recorded a start, although it has not run the job. */
   readonly #tokens = new Set<bigint>();
 
   constructor(parts: OnceParts, request: JobRequest, store: RecordStore) {
@@ -59,7 +65,7 @@ export class Starter {
     this.#store = store;
   }
 
-  /** Whether the last start is this one's, which then could not run the job. */
+  /** Whether this caller has recorded the job's last start, and then could not run the job. */
   isOwnStart({ record }: JobState): boolean {
     return record !== undefined && this.#tokens.has(record.lastRun.token);
   }
@@ -85,7 +91,38 @@ export class Starter {
   }
 
   async #record(held: Held, request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
-    const { state, occurrence, time, cron, value } = request;
+    const { state, occurrence, time, value } = request;
+    const { record, evicted } = await this.#nextRecord(held.token, request, settings);
+    const archiveOps = evicted === undefined ? [] : await this.#store.archiveOps(evicted, settings());
+    const { compare, success } = this.#store.scheduleChange(value, state);
+    const also = { compare, success: [...success, ...archiveOps] };
+    this.#tokens.add(held.token);
+    let modRevision: bigint | undefined;
+    let mayHaveApplied = false;
+    try {
+      // Without the caller's timeout and signal: a start whose outcome stays unknown would cost the occurrence its run.
+      if (held.held()) modRevision = await this.#store.write(record, state.modRevision, held.guard, also);
+    } catch (error) {
+      mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
+      throw error;
+    } finally {
+      const isUnwritten = modRevision === undefined && !mayHaveApplied;
+      if (isUnwritten) {
+        this.#tokens.delete(held.token);
+        await time?.revokeLeases?.((lease) => lease === record.period?.lease);
+      }
+    }
+    if (modRevision === undefined || !held.held()) return undefined;
+    return { held, record, modRevision, isNamed: occurrence.startMs === undefined };
+  }
+
+  /** Returns the record with the new run, and any named occurrence that no longer fits and must move to the archive. */
+  async #nextRecord(
+    token: bigint,
+    request: StartRequest,
+    settings: () => CallSettings,
+  ): Promise<{ readonly record: JobRecord; readonly evicted: NamedOccurrence | undefined }> {
+    const { state, occurrence, time, cron } = request;
     const isOwnStart =
       state.record !== undefined && this.isOwnStart(state) && isRunOf(state.record.lastRun, occurrence);
     const { attempt = 0, succeeded = false } = findStarted(occurrence, state) ?? {};
@@ -95,7 +132,7 @@ export class Starter {
       attempt: request.attempt ?? attempt + (isOwnStart ? 0 : 1),
       result: 'running',
       error: undefined,
-      token: held.token,
+      token,
       host,
       pid,
       label,
@@ -105,43 +142,24 @@ export class Starter {
     let { period, past, named = [], earlier = [] } = state.record ?? {};
     if (state.record !== undefined && !isOwnStart) earlier = [state.record.lastRun, ...earlier];
     let evicted: NamedOccurrence | undefined;
-    if (occurrence.startMs === undefined) ({ named, evicted } = withNamed(named, lastRun, succeeded));
-    else if (occurrence.startMs === period?.startMs && time === undefined) {
+    if (occurrence.startMs === undefined) {
+      ({ named, evicted } = withNamed(named, lastRun, succeeded));
+    } else if (occurrence.startMs === period?.startMs && time === undefined) {
+      // A further attempt at the latest time. With `every`, each attempt instead records the job's time again, below.
       period = { ...period, attempt: lastRun.attempt };
     } else {
-      // Only a name has neither, and it starts no new period.
       const times = time?.everyMs ?? (cron as Cron);
       if (occurrence.startMs !== period?.startMs) past = withLatestPeriod(state.record, times);
       period = await beginPeriod(request, lastRun, settings());
     }
-    const ops = evicted === undefined ? [] : await this.#store.archiveOps(evicted, settings());
-    const record = { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, past, named };
-    const { compare, success } = this.#store.scheduleChange(value, state);
-    const also = { compare, success: [...success, ...ops] };
-    this.#tokens.add(held.token);
-    let [modRevision, mayHaveApplied]: [bigint | undefined, boolean] = [undefined, false];
-    try {
-      // Without the caller's timeout and signal: a start whose outcome stays unknown would cost the occurrence its run.
-      if (held.held()) modRevision = await this.#store.write(record, state.modRevision, held.guard, also);
-    } catch (error) {
-      mayHaveApplied = error instanceof LeaseError && error.mayHaveApplied;
-      throw error;
-    } finally {
-      if (modRevision === undefined && !mayHaveApplied) {
-        this.#tokens.delete(held.token);
-        await time?.revokeLeases((each) => each === period?.lease);
-      }
-    }
-    return modRevision !== undefined && held.held()
-      ? { held, record, modRevision, isNamed: occurrence.startMs === undefined }
-      : undefined;
+    return { record: { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, past, named }, evicted };
   }
 }
 
 async function beginPeriod(request: StartRequest, run: JobRun, settings: CallSettings): Promise<PeriodRecord> {
   const { time, state } = request;
   const [startMs, last] = [request.occurrence.startMs as number, state.record?.period];
-  const stamp = await time?.stamp(run.host, last, settings);
+  const stamp = await time?.stamp(run.host, settings);
   return {
     startMs,
     attempt: run.attempt,

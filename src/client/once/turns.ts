@@ -21,8 +21,8 @@ export interface Standing {
   readonly delayMs: number;
   /** It made the job's last run, and that succeeded. So an instance that is alone does not wait. */
   readonly isIncumbent: boolean;
-  /** 1 if the occurrence has failed on its host, and 2 if in this very instance. */
-  readonly failures: number;
+  /** Whether this occurrence has already failed in this very instance, or in another process on its host. */
+  readonly failedOn: 'instance' | 'host' | 'neither';
   /** Its latest run among the job's last five has failed. */
   readonly hasFailedJob: boolean;
 }
@@ -30,6 +30,8 @@ export interface Standing {
 /** Without failures, every instance has its turn within one *window* of this length, however busy it is. */
 const windowMsMax = 2_000;
 const windowsPerInterval = 16;
+/** The windows that an instance leaves to the others, by `Standing.failedOn`. */
+const windowsSkipped = { neither: 0, host: 1, instance: 2 };
 /** An instance with this load has its turn in the middle of a window. */
 const middleLoad = 6;
 /** An instance that has failed the job counts as this much busier. That puts it at the end of its window. */
@@ -54,13 +56,13 @@ export class Turn {
   /** Earlier failures of the instance do not count. */
   readonly #failuresFromMs: number;
 
-  constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failures, hasFailedJob }: Standing) {
+  constructor(clock: Clock, load: Load, { intervalMs, delayMs, isIncumbent, failedOn, hasFailedJob }: Standing) {
     this.#clock = clock;
     this.#load = load;
     this.#windowMs = Math.min(windowMsMax, intervalMs / windowsPerInterval);
-    this.#windowStartMs = clock.monotonicMs() + delayMs + failures * this.#windowMs;
+    this.#windowStartMs = clock.monotonicMs() + delayMs + windowsSkipped[failedOn] * this.#windowMs;
     this.#fraction = isIncumbent ? 0 : Math.log1p(clock.random() * (rivals - 1)) / Math.log(rivals);
-    this.#addedLoad = hasFailedJob && failures === 0 ? failedJobLoad : 0;
+    this.#addedLoad = hasFailedJob && failedOn === 'neither' ? failedJobLoad : 0;
     this.#failuresFromMs = clock.monotonicMs() - failureIntervals * intervalMs;
   }
 

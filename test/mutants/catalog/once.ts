@@ -3,6 +3,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const once = 'src/client/once/once.ts';
 const jobTime = 'src/client/once/job-time.ts';
+const etcdTime = 'src/client/once/etcd-time.ts';
 const record = 'src/client/once/record.ts';
 const history = 'src/client/once/history.ts';
 const plan = 'src/client/once/plan.ts';
@@ -10,6 +11,7 @@ const turns = 'src/client/once/turns.ts';
 const control = 'src/client/once/control.ts';
 const occurrences = 'src/client/once/occurrences.ts';
 const schedule = 'src/client/once/schedule.ts';
+const standing = 'src/client/once/standing.ts';
 const cron = 'src/client/once/cron.ts';
 const due = 'src/client/once/due.ts';
 const clusterTime = 'src/client/once/cluster-time.ts';
@@ -43,13 +45,13 @@ export const onceMutants: readonly Mutant[] = [
     'J3',
     'on etcd, a clock that is behind is not corrected',
     ['V16'],
-    edit(jobTime, 'return periods * everyMs;', 'return 0;'),
+    edit(etcdTime, 'correctionMs = periods * everyMs;', ''),
   ),
   mutant(
     'J4',
     'the correction of a clock is rounded up',
     ['F11'],
-    edit(jobTime, 'Math.max(0, Math.floor(', 'Math.max(0, Math.ceil('),
+    edit(etcdTime, 'Math.max(0, Math.floor(', 'Math.max(0, Math.ceil('),
   ),
   mutant(
     'J5',
@@ -67,15 +69,15 @@ export const onceMutants: readonly Mutant[] = [
     'J7',
     'a failed run is repeated without retry',
     ['F11'],
-    edit(once, "options.retry === true && (state === 'failed'", "(state === 'failed'"),
+    edit(once, "this.#request.options.retry === true && (status === 'failed'", "(status === 'failed'"),
   ),
   mutant(
     'J8',
     'a call with retry does not wait for the result of a run',
     ['V16'],
-    edit(once, "outcome.reason === 'running' && options.retry === true", 'false'),
+    edit(once, "reason === 'running' && options.retry === true", 'false'),
   ),
-  mutant('J9', 'a call skips its period if the lock is held', ['V16'], edit(once, "outcome.reason === 'busy' || ", '')),
+  mutant('J9', 'a call skips its period if the lock is held', ['V16'], edit(once, "reason === 'busy' || ", '')),
   mutant(
     'J10',
     'a crashed run counts as running',
@@ -183,14 +185,14 @@ export const onceMutants: readonly Mutant[] = [
     'J31',
     'an instance that has failed keeps its turn',
     ['V21'],
-    edit(turns, ' + failures * this.#windowMs', ''),
+    edit(turns, ' + windowsSkipped[failedOn] * this.#windowMs', ''),
   ),
   operationMutant(
     'J32',
     'a new process on the host of a crash keeps its turn',
     ['V21'],
-    edit(schedule, 'run.host === host && run.result !==', 'false && run.result !=='),
-    edit(schedule, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
+    edit(standing, 'run.host === host && run.result !==', 'false && run.result !=='),
+    edit(standing, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
   ),
   operationMutant(
     'J33',
@@ -246,13 +248,13 @@ export const onceMutants: readonly Mutant[] = [
     ['V18'],
     edit(
       schedule,
-      '    this.#reportVanishing(plan, position);',
-      "    if (plan.type === 'run') this.#reportVanishing(plan, position);",
+      '    this.#reportLosses(plan, position);',
+      "    if (plan.type === 'run') this.#reportLosses(plan, position);",
     ),
     edit(
       schedule,
       '    if (isDone) {',
-      "    if (isDone) {\n      if (plan.type === 'store') this.#reportVanishing(plan, position);",
+      "    if (isDone) {\n      if (plan.type === 'store') this.#reportLosses(plan, position);",
     ),
   ),
 ];

@@ -1,7 +1,7 @@
 /** `leasectl once` runs a command once per occurrence, on one of the hosts that call it. */
 import type { Held, JobContext, OnceOptions } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
-import { parseOnceSchedule } from '../../../client/once/options.ts';
+import { parseOnceKind } from '../../../client/once/options.ts';
 import type { Command } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
@@ -96,7 +96,7 @@ function parseOnceOptions(values: FlagValues): OnceOptions {
     every,
     occurrence: given('occurrence'),
   } as OnceOptions;
-  parseOnceSchedule(schedule, (mistake) => {
+  parseOnceKind(schedule, (mistake) => {
     throw badArgs(`${mistake}. Usage: ${example}`);
   });
   const seconds = parseSeconds(values.text('ttl'));

@@ -1,0 +1,72 @@
+/**
+ * Finds where an instance of `client.schedule` stands: which cron expression applies, and after which of its times the
+ * job continues. The job's keys normally say both. But they can be deleted, replaced by an instance with another
+ * expression, or restored from a backup. So the instance also remembers what it has seen, and continues from there.
+ * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
+ */
+import { overdueMs } from '../listing/job-status.ts';
+import type { Cron } from './cron.ts';
+import { hasExpression, owingCron, resumeAfterMs } from './due.ts';
+import type { Observation } from './mirror.ts';
+import type { Starter } from './start.ts';
+
+/** The job's keys and the cluster's time, and where this instance stands in them. */
+export interface Position extends Observation {
+  /** This instance's expression. After a deploy that changes it, the stored one applies while it has a time to run. */
+  readonly cron: Cron;
+  /** The times of `cron` after this one are still to run. */
+  readonly afterMs: number;
+  /** Whether the schedule's key has held this instance's expression at any time since the instance opened. */
+  readonly wasStored: boolean;
+  /** This instance has recorded the job's last start, and then could not run the job. */
+  readonly isOwnStart: boolean;
+}
+
+export class PositionTracker {
+  readonly #own: Cron;
+  readonly #starter: Starter;
+  #cron: Cron;
+  /** The cluster's time at the first read. */
+  #openedMs: number | undefined;
+  #wasStored = false;
+  /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
+  #sinceMs: number | undefined;
+  /**
+   * The latest scheduled time that this instance has seen started. A cluster that was restored from a backup may have
+   * forgotten that start, and the time must not run again.
+   */
+  #startedMs = 0;
+
+  constructor(own: Cron, starter: Starter) {
+    this.#own = own;
+    this.#starter = starter;
+    this.#cron = own;
+  }
+
+  /** The expression of the latest position. */
+  get cron(): Cron {
+    return this.#cron;
+  }
+
+  /** Call when this instance has written an expression to the schedule's key that was not there. */
+  markStored(): void {
+    this.#wasStored = true;
+  }
+
+  /** Remembers what a read of the keys, or the copy that watches keep of them, has shown, and returns the position. */
+  advance({ state, nowMs }: Observation, source: 'read' | 'copy'): Position {
+    const own = this.#own;
+    this.#openedMs ??= nowMs;
+    this.#wasStored ||= hasExpression(state.scheduled, own);
+    // A start far in the future came from a wrong clock. Remembered, it would keep the job from running until then.
+    const startedMs = state.record?.period?.startMs ?? 0;
+    if (startedMs <= nowMs + overdueMs) this.#startedMs = Math.max(this.#startedMs, startedMs);
+
+    const cron = (this.#wasStored ? undefined : owingCron(own, state, Math.min(nowMs, this.#openedMs), nowMs)) ?? own;
+    const sinceMs = Math.min(nowMs, this.#sinceMs ?? this.#openedMs);
+    const afterMs = resumeAfterMs(cron, state, { sinceMs, nowMs, seenMs: Math.min(nowMs, this.#startedMs) });
+    this.#cron = cron;
+    if (source === 'read' && cron === own) this.#sinceMs = afterMs;
+    return { state, nowMs, cron, afterMs, wasStored: this.#wasStored, isOwnStart: this.#starter.isOwnStart(state) };
+  }
+}
