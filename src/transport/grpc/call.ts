@@ -1,6 +1,15 @@
 /**
  * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues
  * response messages and the status.
+ * - A unary or server-streaming method has one request. The connection calls `run` when that has arrived.
+ * - A bidirectional (`bidi`) method starts at once in `begin`, and gets each request through its `Sink`. It may `pause`
+ *   its input, which then waits here.
+ *
+ * The RPC ends once, in `#finish`: with a status from `end` or `fail`, or because the stream was aborted.
+ *
+ * Two limits bound its memory. Responses are charged to the *send budget* (`listener/send-budget.ts`) until the client
+ * reads them. A request that arrives in parts is an `Upload`, which may have to wait for a reservation of its size
+ * (docs/internals/uploads.md).
  */
 
 import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
@@ -55,18 +64,15 @@ export interface CallConnection {
    */
   tryReserve(bytes: number, pieces?: number): boolean;
   readonly uploads: UploadAccount;
-  /**
-   * Records that an RPC is refused so that the client retries it elsewhere. Returns false instead shortly after such a
-   * refusal, because a client that returns so soon probably has no other endpoint.
-   */
+  /** Returns whether an RPC may be *redirected*: refused, so that the client retries it on another member. */
   tryRedirect(): boolean;
-  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  /** See `RpcContext.addBacklog`. */
   addBacklog(bytes: number): void;
   encodeStatusMessage(message: string): string;
   /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly full: boolean;
   /** Calls `run` after the current chunk has been parsed. */
-  scheduleRun(call: { run(): void }): void;
+  runAfterChunk(call: { run(): void }): void;
 }
 
 const okStatus = { code: codes.OK, text: '' };
@@ -74,7 +80,10 @@ const noSlot = -1;
 /** Longer timeouts count as no deadline. */
 const deadlineMsMax = 2 ** 31 - 1;
 
-/** Created when the request headers arrive. Call `begin` or `fail` next. */
+/**
+ * Created when the request headers arrive. Call `begin` or `fail` next. The method sees this one object as its context,
+ * reply, input and output (`rpc/service.ts`). The other interfaces receive the transport's events.
+ */
 export class Call
   implements
     RpcContext,
@@ -112,6 +121,7 @@ export class Call
   #paused = false;
   /** Request bytes that arrived between `pause` and `resume` and are not parsed yet. */
   #pausedInput: InputBuffer | undefined;
+  /** The client has sent all its requests. `#inputEnded` follows when these have all been parsed. */
   #halfClosed = false;
   #inputEnded = false;
   #drainWaiters: (() => void)[] = [];
@@ -150,7 +160,7 @@ export class Call
     if (header !== undefined && this.timeoutMs === undefined) {
       this.fail(new RpcError('Internal', `malformed grpc-timeout: ${JSON.stringify(header)}`));
     } else if (method.kind === 'bidi') {
-      this.#runGuarded(() => method.call(this, this, this));
+      this.#runOrFail(() => method.call(this, this, this));
     }
   }
 
@@ -164,10 +174,12 @@ export class Call
     if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs) {
       this.failWith('deadlineExceeded');
     } else if (method.kind !== 'bidi') {
-      this.#runGuarded(() => method.call(request, this, this));
+      this.#runOrFail(() => method.call(request, this, this));
     }
     this.#stream.upload?.release();
   }
+
+  // RpcContext, Reply
 
   addBacklog(bytes: number): void {
     this.connection.addBacklog(bytes);
@@ -181,7 +193,10 @@ export class Call
       this.connection.tryReserve(response.length);
       if (!this.#finished) this.#stream.sendMessage(response);
       this.end();
-    } else this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
+    } else {
+      // Encoding in chunks and compressing take time, during which the RPC may end for another reason.
+      this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
+    }
   }
 
   failWith(name: TransportFailure): void {
@@ -247,13 +262,12 @@ export class Call
 
   fail(error: RpcError): void {
     if (this.#finished) return;
-    // A status after a partial message would look like a server bug to the client. Clients do not retry after
-    // ENHANCE_YOUR_CALM.
     if (this.isMidMessage) {
+      // A status after half a message would look like a server bug to the client, so the stream is reset instead. The
+      // code ENHANCE_YOUR_CALM keeps a client from retrying.
       this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
-    }
-    // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
-    else if (error instanceof TryAnotherMember && this.connection.tryRedirect()) {
+    } else if (error instanceof TryAnotherMember && this.connection.tryRedirect()) {
+      // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
       this.#stream.reset(errorCodes.refusedStream);
     } else {
       this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
@@ -280,6 +294,7 @@ export class Call
   onData(chunk: Uint8Array, from: number, to: number): void {
     const isReading = this.#wantsInput() && !this.#paused && this.#pausedInput === undefined;
     const offset = isReading ? this.#read(chunk, from, to) : from;
+    // Unparsed bytes are discarded if the RPC needs no more input, and otherwise wait for `resume`.
     if (!this.#wantsInput()) this.#stream.consume(to - offset);
     else if (offset < to) this.#pausedInput = (this.#pausedInput ?? new InputBuffer()).add(chunk, offset, to);
   }
@@ -288,8 +303,8 @@ export class Call
     this.#halfClosed = true;
     if (this.#paused || this.#pausedInput !== undefined) return;
     if (this.#sink === undefined) this.#endInput();
-    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. Waiting for the reset keeps a
-    // cancellation from looking like a normal end.
+    // To cancel a call, grpc-js half-closes its stream and then resets it. A `bidi` method would take the half-close
+    // for a normal end, so it learns of it only after the reset has had time to arrive.
     else afterNextPoll(() => this.#endInput());
   }
 
@@ -306,6 +321,7 @@ export class Call
     this.failWith('deadlineExceeded');
   }
 
+  /** The upload has its reservation, so the client may send the rest. */
   onReserved(): void {
     this.#stream.resumeUpload();
   }
@@ -315,6 +331,7 @@ export class Call
     this.failWith('tooManyRequests');
   }
 
+  /** Takes one complete request from `#reader`. Returns whether that should go on parsing. */
   message(chunk: Uint8Array, from: number, to: number): boolean {
     if (this.#finished) return true;
     if (this.#method?.kind === 'bidi') {
@@ -326,7 +343,7 @@ export class Call
     this.#requestReceived = true;
     this.#request = chunk.subarray(from, to);
     this.#stream.upload?.complete();
-    this.connection.scheduleRun(this);
+    this.connection.runAfterChunk(this);
     return false;
   }
 
@@ -337,7 +354,7 @@ export class Call
 
   /** Returns the offset at which it stopped: `to`, unless the call was paused or has its only request. */
   #read(chunk: Uint8Array, from: number, to: number): number {
-    // `#reader` is cleared if a message ends the call.
+    // A local variable, because a message may end the RPC during `push`, which clears `#reader`.
     const reader = this.#reader ?? new MessageReader(this.connection.options.receiveBytesMax, this, this.#usesGzip);
     this.#reader = reader;
     let offset = to;
@@ -362,16 +379,17 @@ export class Call
     if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
   }
 
+  /** Handles the end of the client's input: normal between the messages of a `bidi` method, and otherwise too early. */
   #endInput(): void {
     if (this.#finished || this.#inputEnded || this.#requestReceived) return;
     this.#inputEnded = true;
     if ((this.#reader?.partialBytes ?? 0) > 0) this.fail(new RpcError('Internal', 'unexpected EOF'));
-    else if (this.#method?.kind === 'bidi') this.#runGuarded(() => this.#sink?.end());
+    else if (this.#method?.kind === 'bidi') this.#runOrFail(() => this.#sink?.end());
     else this.fail(new RpcError('Internal', 'no request was sent'));
   }
 
   /** An exception in `action` fails the RPC instead of the process. */
-  #runGuarded(action: () => void): void {
+  #runOrFail(action: () => void): void {
     try {
       if (!this.#finished) action();
     } catch (error) {

@@ -272,7 +272,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes;
   }
 
-  scheduleRun(call: Call): void {
+  runAfterChunk(call: Call): void {
     this.#readyCalls.push(call);
   }
 

@@ -49,7 +49,7 @@ class Link {
       tryReserve: () => true,
       addBacklog: (bytes: number) => streams.addBacklog(bytes),
       encodeStatusMessage: (message: string) => message,
-      scheduleRun: (call: Call) => this.#ready.push(call),
+      runAfterChunk: (call: Call) => this.#ready.push(call),
     } as unknown as CallConnection;
     this.server.onCall = ({ stream, requestHeaders }) => {
       const call = new Call(stream, requestHeaders, connection);
