@@ -4,7 +4,7 @@ import { LeaseError } from '../../client/errors.ts';
 import { formatParticipant } from '../../client/listing/format.ts';
 import { encodeIdentity, formatIdentity } from '../../client/listing/identity.ts';
 import { activePause } from '../../client/listing/job-status.ts';
-import { parseTimeMs } from '../../client/listing/jobs.ts';
+import { jobScheduleKey, parseTimeMs } from '../../client/listing/jobs.ts';
 import type { LockParticipant, LockQueue } from '../../client/listing/queues.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { Cleanup } from '../../client/lock/cleanup.ts';
@@ -30,6 +30,8 @@ export interface Action {
   readonly label: string;
   readonly question: string;
   readonly effect: string;
+  /** The key that `perform` writes, with its namespace. */
+  readonly key: Uint8Array;
   readonly isDestructive?: boolean;
   readonly fields?: readonly (keyof Input)[];
   /** Shown while `perform` is pending. */
@@ -71,6 +73,7 @@ export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: Loc
     label: 'End holder',
     question: `End the hold of ${who} on ${shownName(lock.name)}?`,
     effect: effects.filter(Boolean).join(' '),
+    key,
     isDestructive: true,
     command: () => leasectl('unlock', { token, name: commandName(lock.name) }),
     async perform() {
@@ -116,6 +119,7 @@ export function runJob(job: Job): Action | undefined {
     label: at === missed ? 'Run now' : 'Run again',
     question: `Run ${shownName(job.fullName)} now?`,
     effect: `One of its instances makes one attempt for ${time}, after any run in progress, and even during a pause.`,
+    key: controlKey(job),
     fields: ['force'],
     progress: 'Waiting for the result. Closing this withdraws the request, but a run that has started goes on.',
     command: ({ force }) => jobCommand('job run', job, { at, force }),
@@ -133,6 +137,7 @@ function pauseJob(job: Job): Action {
     question: `Pause ${shownName(job.fullName)}?`,
     effect:
       'No further run starts, on any host. A run in progress goes on. The times within the pause are not made up.',
+    key: controlKey(job),
     fields: ['length', 'why'],
     command: ({ length, why }) => jobCommand('job pause', job, { for: length, why }),
     async perform({ length, why }, signal) {
@@ -151,6 +156,7 @@ export function resumeJob(job: Job): Action {
     label: 'Resume',
     question: `Resume ${shownName(job.fullName)}?`,
     effect: 'It runs again at its next time. The times within the pause are not made up.',
+    key: controlKey(job),
     command: () => jobCommand('job resume', job),
     async perform(_input, signal) {
       return `${shownName(job.fullName)} ${(await control(job).resume({ signal })) ? 'is resumed' : 'was not paused'}.`;
@@ -160,6 +166,11 @@ export function resumeJob(job: Job): Action {
 
 function control({ namespace, name }: Job): JobControl {
   return new JobControl(libraryContext(namespace), name, caller());
+}
+
+/** Pauses and requests for a run are stored in the schedule's key. */
+function controlKey({ namespace, name }: Job): Uint8Array {
+  return new TextEncoder().encode(namespace + jobScheduleKey(name));
 }
 
 export function jobCommand(command: string, { namespace, name }: Job, flags: Flags = {}): string {

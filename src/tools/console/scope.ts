@@ -1,8 +1,8 @@
-/** Keeps who the user is and which keys they may read, and converts between full names and those in their namespace. */
+/** Keeps who the user is and which keys they may use, and converts between full names and those in their namespace. */
 import type { ByteRange } from '../../client/listing/key-scan.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { parseTeamUser } from '../../proto/team.ts';
-import { ApiError, type ClusterStatus } from './api.ts';
+import { ApiError, type ClusterStatus, callUnary } from './api.ts';
 import { decodeBase64, formatError, formatList, shorten } from './format.ts';
 import { prefixRange } from './keys.ts';
 import type { Route } from './route.ts';
@@ -22,7 +22,7 @@ export const currentScope = (): Scope => scope;
 
 /** Returns whether the user or their permissions have changed. */
 export function recordScope({ user = '', readable: json }: Pick<ClusterStatus, 'user' | 'readable'>): boolean {
-  const readable = json?.map(({ key, range_end }) => ({ key: decodeBase64(key), rangeEnd: decodeBase64(range_end) }));
+  const readable = json?.map(parseRange);
   const [only, ...others] = readable ?? [];
   const next = { user, readable, namespace: only === undefined || others.length > 0 ? '' : (prefixOf(only) ?? '') };
   const hasChanged = JSON.stringify(next) !== JSON.stringify(scope);
@@ -37,15 +37,40 @@ function prefixOf({ key, rangeEnd }: ByteRange): string | undefined {
   return `${range.key} ${range.rangeEnd}` === `${key} ${rangeEnd}` ? text : undefined;
 }
 
-/** Whether one of the user's ranges contains this one, which must have an end. */
+/** Whether one of the user's ranges contains this one. */
 export function mayRead(range: ByteRange): boolean {
-  // A zero byte as the end stands for no limit.
-  const bounds = ({ key, rangeEnd }: ByteRange): readonly [string, string] => [
-    String.fromCharCode(...key),
-    String.fromCharCode(...rangeEnd).replace(/^\0$/, '\uffff'),
-  ];
-  const [from, to] = bounds(range);
-  return scope.readable?.map(bounds).some(([start, end]) => start <= from && to <= end) ?? true;
+  return scope.readable?.some((each) => contains(each, range)) ?? true;
+}
+
+interface JsonRole {
+  /** `permType` is absent for the permission to read. */
+  readonly perm?: readonly { readonly permType?: string; readonly key?: string; readonly range_end?: string }[];
+}
+
+/** Looks the key up in the user's roles, which every user may read. Throws an `ApiError` without a quorum. */
+export async function mayWrite(key: Uint8Array): Promise<boolean> {
+  if (scope.user === '') return true;
+  const { roles = [] } = await callUnary<{ readonly roles?: readonly string[] }>('/v3/auth/user/get', {
+    name: scope.user,
+  });
+  const details = await Promise.all(roles.map((role) => callUnary<JsonRole>('/v3/auth/role/get', { role })));
+  return details
+    .flatMap(({ perm = [] }) => perm.filter(({ permType = 'READ' }) => permType !== 'READ'))
+    .some((each) => contains(parseRange(each), { key, rangeEnd: new Uint8Array() }));
+}
+
+function parseRange({ key, range_end }: { readonly key?: string; readonly range_end?: string }): ByteRange {
+  return { key: decodeBase64(key), rangeEnd: decodeBase64(range_end) };
+}
+
+function contains(outer: ByteRange, inner: ByteRange): boolean {
+  // An empty end stands for the key alone, and a zero byte for no limit.
+  const bounds = ({ key, rangeEnd }: ByteRange): readonly [string, string] => {
+    const [from, to] = [String.fromCharCode(...key), String.fromCharCode(...rangeEnd)];
+    return [from, to === '' ? `${from}\0` : to === '\0' ? '\uffff' : to];
+  };
+  const [[start, end], [from, to]] = [bounds(outer), bounds(inner)];
+  return start <= from && to <= end;
 }
 
 export function withoutNamespace(name: string): string {

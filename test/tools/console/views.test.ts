@@ -177,7 +177,7 @@ describe.each(Object.keys(drivers))('in %s', (browser) => {
     expect(await texts('main b, #notices b')).toEqual([]);
   }, 180_000);
 
-  test('each action asks first, does what its command does, is audited, and is refused without permission', async (context) => {
+  test('each action asks first, does what its command does, is audited, and is not offered without permission', async (context) => {
     const driver = await drivers[browser](context);
     const { connect, texts, expectText, signIn, go, confirm } = await start(driver);
     const client = connect('worker');
@@ -204,11 +204,23 @@ describe.each(Object.keys(drivers))('in %s', (browser) => {
 
     await signIn('viewer');
     await openFirst('Locks');
+    const expectForbidden = async () => {
+      await expectText('#outcome', 'Your user may only read this');
+      expect(await texts('dialog .actions button')).toEqual(['Close']);
+      await driver.checkLayouts?.('read-only');
+      await driver.click('//dialog//button[.="Close"]');
+    };
     await endHolder('b');
-    await confirm('Your user may not do this');
+    await expectForbidden();
     await openFirst('Jobs');
     await press('Pause');
+    await expectForbidden();
+    // If the page cannot read the user's roles, the members refuse the action.
+    await driver.run(`void (window.realFetch = window.fetch.bind(window))`);
+    await driver.run(`void (window.fetch = (url, init) => realFetch(url.replace('/user/get', '/missing'), init))`);
+    await press('Pause');
     await confirm('Your user may not do this');
+    await driver.run('void (window.fetch = realFetch)');
     expect([aborted(), (await job.show()).status]).toEqual([[false, false, false], 'ok']);
     await driver.click('//button[.="Sign out"]');
 

@@ -7,6 +7,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Action, describeRefusal, type Input } from '../actions.ts';
 import { readAgain } from '../connection.ts';
 import { redraw } from '../redraw.ts';
+import { mayWrite } from '../scope.ts';
 import { Command } from './parts.tsx';
 
 const pauseLengths = {
@@ -47,7 +48,13 @@ export function ActionDialog(): JSX.Element | null {
   return pending === undefined ? null : <Confirmation action={pending} />;
 }
 
-type Outcome = { readonly state: 'asking' | 'working' | 'done' | 'refused'; readonly text: string };
+/** `forbidden`: the user lacks the permission, so nothing is sent. `refused`: `perform` has failed, and may be retried. */
+type Outcome = { readonly state: 'asking' | 'forbidden' | 'working' | 'done' | 'refused'; readonly text: string };
+
+const forbidden: Outcome = {
+  state: 'forbidden',
+  text: 'Your user may only read this. Pass the command to someone who may write it, or ask an operator for that permission.',
+};
 
 function Confirmation({ action }: { readonly action: Action }): JSX.Element {
   const [dialog, closeButton] = [useRef<HTMLDialogElement>(null), useRef<HTMLButtonElement>(null)];
@@ -56,13 +63,19 @@ function Confirmation({ action }: { readonly action: Action }): JSX.Element {
   const [closed] = useState(() => new AbortController());
   useLayoutEffect(() => {
     dialog.current?.showModal();
+    // If the permissions cannot be read, the user may still confirm, and the members decide.
+    mayWrite(action.key).then(
+      (isAllowed) => isAllowed || setOutcome((outcome) => (outcome.state === 'asking' ? forbidden : outcome)),
+      () => {},
+    );
     return () => closed.abort();
   }, []);
+  const isFinal = state === 'done' || state === 'forbidden';
   // The focus begins on the harmless button, and returns to it when the other one disappears.
-  useLayoutEffect(() => closeButton.current?.focus(), [state === 'done']);
+  useLayoutEffect(() => closeButton.current?.focus(), [isFinal]);
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
-    if (state === 'working' || state === 'done') return;
+    if (state === 'working' || isFinal) return;
     setOutcome({ state: 'working', text: action.progress ?? 'Working …' });
     try {
       setOutcome({ state: 'done', text: await action.perform(input, closed.signal) });
@@ -89,7 +102,7 @@ function Confirmation({ action }: { readonly action: Action }): JSX.Element {
           <button type="button" ref={closeButton} onClick={() => dialog.current?.close()}>
             {state === 'asking' ? 'Cancel' : 'Close'}
           </button>
-          {state !== 'done' && (
+          {!isFinal && (
             <button
               type="submit"
               class={isDestructive ? 'primary danger' : 'primary'}
