@@ -3,9 +3,11 @@ import { formatParticipant } from '../../client/listing/format.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { activePause, needsAttention } from '../../client/listing/job-status.ts';
 import { formatPartitions } from '../../client/listing/partitions.ts';
+import { decodeUtf8 } from '../../client/listing/text.ts';
 import { type DescribedProblem, describeProblems, problemRemedies } from '../diagnosis/health.ts';
+import { describeHandover, hasMissedRenewals } from '../diagnosis/missed-renewals.ts';
 import { endHolder, endRun, jobCommand, leasectl, resumeJob, runJob } from './actions.ts';
-import type { ClusterStatus } from './api.ts';
+import type { ClusterStatus, ExpiringLeases } from './api.ts';
 import { findLeader, type Notice } from './availability.ts';
 import {
   capitalize,
@@ -151,6 +153,40 @@ export function workNotices({ locks, jobs, groups, nowMs }: Survey): readonly No
     ...summarize(longHeld, longHoldNotice, 'locks', 'held for long while others wait'),
     ...summarize(paused, pauseNotice, 'jobs', 'paused without an end'),
   ];
+}
+
+/** The holders of locks and jobs that have missed their renewals, among `leases`, which were read at `readAtMs`. */
+export function renewalNotices(
+  { locks, jobs }: Survey,
+  { leases = [] }: ExpiringLeases,
+  readAtMs: number,
+  isFrozen: boolean,
+): readonly Notice[] {
+  const byId = new Map(leases.map((lease) => [BigInt(lease.id), lease]));
+  const subjects = [
+    ...locks.map((lock) => ({ lock, job: undefined })),
+    ...jobs.flatMap((job) => (job.lock === undefined ? [] : [{ lock: job.lock, job }])),
+  ];
+  const late = subjects.flatMap(({ lock, job }) =>
+    lock.holders.flatMap((holder) => {
+      const lease = byId.get(holder.lease);
+      const leftMs = Number(lease?.ttl_ms ?? 0);
+      const isLate = lease && hasMissedRenewals(decodeUtf8(holder.key), leftMs, Number(lease.granted_ttl_ms));
+      return isLate ? [{ lock, job, holder, leftMs }] : [];
+    }),
+  );
+  const toNotice = ({ lock, job, holder, leftMs }: (typeof late)[number]): Notice => ({
+    severity: 'warning',
+    title: `${formatParticipant(holder)} holds ${job ? `the job ${shownName(job.fullName)}` : shownName(lock.name)}, but has missed its renewals`,
+    cause: 'Its process may be dead, paused or cut off.',
+    effect: `${capitalize(describeHandover(isFrozen ? undefined : formatTime(readAtMs + leftMs)))}.`,
+    steps: ['Look at that process. If it is gone, you can end its hold now instead of waiting.'],
+    actions: [(job && endRun(job)) ?? endHolder(lock, holder)],
+    link: job
+      ? { text: 'Open the job', href: href('job', job) }
+      : { text: 'Open the lock', href: href('lock', { name: lock.name }) },
+  });
+  return summarize(late, toNotice, 'locks', 'held by processes that have missed their renewals');
 }
 
 export const isHeldLong = ({ held }: Lock): boolean => (held?.heldMs ?? 0) >= longHoldMs;

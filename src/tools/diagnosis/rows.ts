@@ -6,6 +6,7 @@ import { decodeUtf8 } from '../../client/listing/text.ts';
 import { describeMissing, formatInterval, isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Moment, TimedHolder } from './hold-times.ts';
 import type { Holder } from './holders.ts';
+import { describeHandover, hasMissedRenewals } from './missed-renewals.ts';
 import {
   failoverMs,
   findLongest,
@@ -107,6 +108,7 @@ export function holderRows(
       : `${describePeriod(holder, nowMs, timeline)}, ${describeEnd(holder, timeline)}`;
   return [
     [key, summary],
+    ...(to === undefined && timeline !== undefined ? missedRenewalRows(key, timeline, nowMs) : []),
     ...(holder.heldMs === undefined
       ? []
       : [[to === undefined ? '  held for' : '  lasted', formatHeld(holder)] as const]),
@@ -114,6 +116,14 @@ export function holderRows(
     ['  token', String(holder.token)],
     ...(identity === '' ? [] : [['  holder', identity] as const]),
   ];
+}
+
+function missedRenewalRows(key: string, { live, freezes }: LeaseTimeline, nowMs: number): readonly Row[] {
+  // Without a leader, the remaining TTL is unknown, and reported as 0.
+  if (live === undefined || live.leftMs === 0 || !hasMissedRenewals(key, live.leftMs, live.grantedMs)) return [];
+  const isFrozen = freezes.at(-1)?.toAgoMs === 0;
+  const handover = describeHandover(isFrozen ? undefined : formatTimestamp(nowMs + live.leftMs, nowMs));
+  return [['  warning', `it has missed its renewals, so its process may be dead, paused or cut off; ${handover}`]];
 }
 
 /**

@@ -86,6 +86,23 @@ test('unowned and failing partitions are notices, and so is a group that has los
   await expectText('#notices', 'The group tenants has no instance');
 }, 120_000);
 
+test('a holder that has stopped renewing is a notice before its lease expires', async () => {
+  const { page, client, notice, expectText } = await start();
+  const { id } = await client.grant('24s');
+  // Only the first key has the library's form. The other one's client may renew as rarely as it likes.
+  const value = JSON.stringify({ client: 'leasehold', host: 'web-1', pid: 7 });
+  await client.put(`invoice/${id.toString(16)}-1`, value, { lease: id });
+  await client.put(`rare/${id.toString(16)}`, '', { lease: id });
+  await client.lock('healthy', { ttl: '6s' });
+  await expectText('#locks', 'healthy');
+  await expectText('#all-well', 'Nothing is wrong');
+  const title = 'web-1 pid 7 holds invoice, but has missed its renewals';
+  await expect.poll(() => page.locator('.notice summary').allInnerTexts(), { timeout: 24_000 }).toEqual([title]);
+  expect(await notice(title).innerText()).toMatch(/Its lease expires at .*\d:\d\d.* and the lock then passes on/);
+  await checkLayouts(page, 'missed-renewals');
+  await expectText('#all-well', 'Nothing is wrong');
+}, 120_000);
+
 test('a pause without an end is a notice, and an ended run that ignores its signal needs a restart', async () => {
   const { page, client, notice, expectText } = await start();
   const deaf = Promise.withResolvers();

@@ -63,6 +63,46 @@ test('a candidate whose turn came while it was dead is not said to have led', as
   expect(text).toMatch(/was next in line, and could hold it .* when its lease expired/);
 });
 
+test.each([
+  ['lock', (client: Client) => client.lock('a', { ttl: '30s' })],
+  ['election', (client: Client) => client.election('a', { ttl: '30s' }).campaign('me').next()],
+])(
+  'the holder of a %s has missed its renewals once it is dead, and its lease expires as announced',
+  async (_, hold) => {
+    await using cluster = await startCluster(1);
+    const holder = cluster.process();
+    await cluster.until(hold(holder.client()));
+    for (let second = 0; second < 25; second++) {
+      expect(await show(cluster, 'a')).not.toContain('warning');
+      await cluster.advance('1s');
+    }
+    holder.kill();
+    await cluster.advance(20_100);
+    const [, time] =
+      /^warning: it has missed its renewals.* expires at (\S+) unless/m.exec(await show(cluster, 'a')) ?? [];
+    expect(time).toBeDefined();
+    await cluster.advance('10s');
+    const [, expired] = /expired at (\S+),/.exec(await show(cluster, 'a')) ?? [];
+    const [announcedMs, expiredMs] = [time, expired].map((each) => Date.parse(`2000-01-01T${each}Z`));
+    expect(Math.abs(announcedMs - expiredMs)).toBeLessThanOrEqual(1_000);
+  },
+);
+
+test('a holder whose renewal is late, or whose client renews at its own pace, gets no warning', async () => {
+  await using cluster = await startCluster(1);
+  const [late, other] = [cluster.process(), cluster.client()];
+  const { id } = await cluster.until(other.grant('20s'));
+  await cluster.until(other.put(`rare/${id.toString(16)}`, '', { lease: id }));
+  await cluster.until(late.client().lock('late', { ttl: '30s' }));
+  late.pause();
+  await cluster.advance('19s');
+  for (const name of ['late', 'rare']) {
+    const text = await show(cluster, name);
+    expect(text).toContain('active: ');
+    expect(text).not.toContain('warning');
+  }
+});
+
 test('without a quorum, shows the local copy and says so', async () => {
   await using cluster = await TestCluster.start();
   await contend(cluster, cluster.client());

@@ -7,7 +7,15 @@ import { findLeader } from '../availability.ts';
 import { connection, leave, toggleForm, togglePause } from '../connection.ts';
 import { EventLog } from '../event-log.ts';
 import { formatCount, formatTime, formatUser, formatZone, memberName, shorten } from '../format.ts';
-import { clusterNotices, isHeldLong, isTroubledGroup, isTroubledJob, workNotices } from '../notices.ts';
+import {
+  clusterNotices,
+  frozenLeftMs,
+  isHeldLong,
+  isTroubledGroup,
+  isTroubledJob,
+  renewalNotices,
+  workNotices,
+} from '../notices.ts';
 import { useReading } from '../reading.ts';
 import { currentRoute, href, type Route, type View } from '../route.ts';
 import { currentScope, withNamespace } from '../scope.ts';
@@ -148,11 +156,16 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   const leases = useReading('', readLeases, 500);
   const events = useMemo(() => log.update(status), [status]);
   const ofWork = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
+  const isFrozen = frozenLeftMs(status) > 0;
+  const ofHolders = useMemo(
+    () => (survey.data && leases.data ? renewalNotices(survey.data, leases.data, leases.atMs, isFrozen) : []),
+    [survey.data, leases.data, isFrozen],
+  );
   const { notice, isConnected } = connection;
   const ofMembers = notice === undefined ? [] : [{ ...notice, ...(notice.steps && { command: leasectl('doctor') }) }];
   const ofCluster = [...ofMembers, ...(isConnected ? clusterNotices(status) : [])];
   // During an outage every job becomes overdue, and no remedy works.
-  const notices = notice?.severity === 'outage' ? ofCluster : [...ofCluster, ...ofWork];
+  const notices = notice?.severity === 'outage' ? ofCluster : [...ofCluster, ...ofHolders, ...ofWork];
   const subject = href(route.view, { name: route.name, namespace: route.namespace });
   const main = useFocusOnChange(subject);
   const Current = views[route.view];
