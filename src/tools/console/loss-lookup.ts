@@ -8,7 +8,7 @@ import { decodeBase64 } from './format.ts';
 import { encodeBase64, type JsonKey, parseKeyValue, prefixRange, readRange } from './keys.ts';
 import { describeRecordedLoss, isLockKey, type LockRole, type Loss } from './loss-sentences.ts';
 import type { Suspect } from './losses.ts';
-import { fetchEndRevision } from './why.ts';
+import { fetchEndRevision, holdTimesReader } from './why.ts';
 
 /** The role in a longer queue is not looked up. */
 const queueLengthMax = 250;
@@ -17,7 +17,7 @@ const queueLengthMax = 250;
 export async function lookUpLogged(loss: Loss): Promise<Loss> {
   const [key] = loss.keys;
   const revision = key !== undefined && isLockKey(key, loss.id) ? await fetchEndRevision(loss.id) : 0n;
-  const role = key !== undefined && revision > 0n ? await readRole(key, revision - 1n) : undefined;
+  const role = key !== undefined && revision > 0n ? await readRoleAtExpiry(key, revision, loss.ttlMs) : undefined;
   return key === undefined || role === undefined ? loss : { ...loss, roles: new Map([[key, role]]) };
 }
 
@@ -28,7 +28,8 @@ export async function lookUpSuspect({ seenRevision, isListed, isDue: _, ...lease
   for (const key of lease.keys) {
     const { revision = 0n, isExpired = false, lastValue } = (await findDeletion(key, seenRevision)) ?? {};
     if (!isExpired && describeRecordedLoss(decodeIdentity(decodeBase64(lastValue))) === undefined) continue;
-    const role = await readRole(key, revision - 1n).catch(() => undefined);
+    const lookup = isExpired ? readRoleAtExpiry(key, revision, lease.ttlMs) : readRole(key, revision - 1n);
+    const role = await lookup.catch(() => undefined);
     // The page may have been paused or hidden since.
     const [time] = await readCommitTimes([revision]);
     const atMs = Date.now() - Number(time?.minAgoMs ?? 0);
@@ -68,7 +69,21 @@ async function findDeletion(key: string, after: bigint): Promise<Deletion | unde
   return undefined;
 }
 
-async function readRole(key: string, revision: bigint): Promise<LockRole | undefined> {
+/**
+ * The lock passes to the next key even if its process has died while waiting. Such a key is first when its lease
+ * expires, but it has never renewed as a holder, so its hold is shorter than the TTL.
+ */
+async function readRoleAtExpiry(key: string, revision: bigint, ttlMs: number): Promise<LockRole | undefined> {
+  const last = await readRole(key, revision - 1n);
+  if (last === undefined || last.role === 'waiter') return last;
+  const [held] = await holdTimesReader(false)([{ key: new TextEncoder().encode(key), token: last.token }]);
+  if (held?.isKnown !== true || held.isLowerBound === true || Number(held.heldMs ?? 0) >= ttlMs) return last;
+  // The token is the revision at which the key entered the queue, which may have been compacted.
+  const first = await readRole(key, last.token).catch(() => undefined);
+  return first?.role === 'waiter' ? { ...last, role: 'next' } : last;
+}
+
+async function readRole(key: string, revision: bigint): Promise<(LockRole & { readonly token: bigint }) | undefined> {
   // The keys beside an instance's are those of its whole group.
   const isOfGroup = parsePartitionKey(key) !== undefined;
   const range = prefixRange(isOfGroup ? key : key.slice(0, key.lastIndexOf('/') + 1));
@@ -76,12 +91,12 @@ async function readRole(key: string, revision: bigint): Promise<LockRole | undef
   const stored = kvs.map(parseKeyValue);
   const own = stored.find((each) => decodeUtf8(each.key) === key);
   if (own === undefined || more === true) return undefined;
-  const identity = decodeIdentity(own.value);
-  if (isOfGroup) return { role: 'holder', identity };
+  const [identity, token] = [decodeIdentity(own.value), own.createRevision];
+  if (isOfGroup) return { role: 'holder', identity, token };
   const builder = new QueueBuilder(range.key.length);
   for (const each of stored) builder.add(each);
   const queue = builder.finish().find(({ name }) => `${name}/` === decodeUtf8(range.key));
   if (queue === undefined) return undefined;
   const isWaiter = queue.waiters.some((each) => each.key === own.key);
-  return { role: isWaiter ? 'waiter' : queue.kind === 'election' ? 'leader' : 'holder', identity };
+  return { role: isWaiter ? 'waiter' : queue.kind === 'election' ? 'leader' : 'holder', identity, token };
 }

@@ -10,7 +10,8 @@ import { shownName } from './scope.ts';
 
 /** What a key of a lock or an election stood for when its lease ended. */
 export interface LockRole {
-  readonly role: 'holder' | 'leader' | 'waiter';
+  /** `next`: its turn had come, but too recently to show that its process was still alive then. */
+  readonly role: 'holder' | 'leader' | 'waiter' | 'next';
   /** The key's last value. */
   readonly identity: Identity;
 }
@@ -68,6 +69,8 @@ export function describeLoss(loss: Loss): ClusterEvent | undefined {
   const details = [
     ...[...new Set(identities.map(describeRecordedLoss))].slice(0, causesMax),
     isExpired && `The lease ${formatId(id)} was not renewed for ${formatTtl(loss.ttlMs)}.`,
+    [...(roles?.values() ?? [])].some(({ role }) => role === 'next') &&
+      'Its turn came at about its last renewal or later, so it may have died while it waited.',
     renewer && `The client at ${renewer.address} ${renewerTexts.get(renewer.state) ?? `was ${renewer.state}`}.`,
     parts.length > 0 && others > 0 && `It also had ${formatQuantity(others, 'other key')}.`,
   ];
@@ -113,6 +116,7 @@ function findParts({ id, isExpired, keys, keyCount, roles }: Loss): readonly Par
         holder: job === undefined ? `the lock ${name}` : `its run of ${name}`,
         leader: `the leadership of ${name}`,
         waiter: `its place in the queue of ${name}`,
+        next: `its turn for ${name}`,
         unknown: `its hold on, or wait for, ${name}`,
       };
       const view = job === undefined ? href('lock', { name: lock }) : href('job', job);

@@ -124,7 +124,9 @@ async function explainQueue<R extends MemberReport>(
   const firstShown = Math.max(0, past.length - pastShownMax);
   const holders = await Promise.all(
     timed.map(async (holder, index) => {
-      const isExplained = holder.lease !== 0n && index >= firstShown && index < past.length + explainedMax;
+      const isShown = index >= firstShown && index < past.length + explainedMax;
+      // The console also draws the earlier holders. Only the lease of an expired one shows if it was dead at its turn.
+      const isExplained = holder.lease !== 0n && (isShown || (holder.hasWaited && holder.cause === 'expired'));
       return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
     }),
   );

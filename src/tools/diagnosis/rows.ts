@@ -162,8 +162,11 @@ function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimel
   return `${verb} from ${formatGrant(holder, nowMs)} to ${until}`;
 }
 
-/** The cluster grants a lock to the next key, even if its process has died. A later write or renewal rules that out. */
-function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
+/**
+ * Whether a former holder may have died while it waited. The lock passes to the next key even if its process is dead, so
+ * such a process held it without knowing. A renewal or a write to its key after its turn came rules that out.
+ */
+export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
   const { hasWaited, grantedAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
   if (!hasWaited || lost === true || maxHoldMs !== undefined) return false;
   if (cause === 'deleted' && unlockedBy === undefined) return false;

@@ -3,6 +3,7 @@
  * tests run in order.
  * @module-tag slow
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
@@ -169,6 +170,30 @@ describe('the console during an incident', () => {
     await page.locator('#events a', { hasText: 'payouts' }).click();
     await page.locator('#timeline .lost').waitFor();
   });
+
+  test('a waiter that was dead at its turn is not said to have held the lock, unlike one that renewed', async () => {
+    await enqueue('turns', 0xd1, 900, { host: 'web-10' });
+    await enqueue('turns', 0xd2, 10, { host: 'web-11' });
+    await enqueue('turns', 0xd3, 900, { host: 'web-12' });
+    await enqueue('renewed', 0xd4, 900, { host: 'web-13' });
+    await enqueue('renewed', 0xd5, 10, { host: 'web-14' });
+    await post('/v3/lease/keepalive', { ID: 0xd2 });
+    await sleep(2_000);
+    for (const ID of [0xd1, 0xd4]) await post('/v3/lease/revoke', { ID });
+    await sleep(4_000);
+    await post('/v3/lease/keepalive', { ID: 0xd5 });
+    await expectEvent('web-11 pid 4711 lost its turn for turns.');
+    await expectEvent('it may have died while it waited');
+    await expectEvent('web-14 pid 4711 lost the lock renewed.');
+    await checkLayouts(page, 'dead-waiter-event');
+    await open('lock?name=renewed');
+    await page.locator('#timeline .lost').waitFor();
+    await open('lock?name=turns');
+    await page.getByRole('img', { name: /^web-11 .* may have died while it waited/ }).waitFor({ state: 'attached' });
+    expect(await page.locator('#timeline .lost').count()).toBe(0);
+    await checkLayouts(page, 'dead-waiter');
+    await post('/v3/lease/revoke', { ID: 0xd3 });
+  }, 90_000);
 
   test('a page that is opened later also names the lost lock', async () => {
     const later = await browser.newPage();

@@ -1,6 +1,7 @@
 /** Draws who waited for a lock and held it when, and which holds were lost, from the history that the cluster keeps. */
 import type { JSX } from 'preact';
 import { formatParticipant } from '../../../client/listing/format.ts';
+import { mayHaveBeenGone } from '../../diagnosis/rows.ts';
 import { formatTime } from '../format.ts';
 import { describeRecordedLoss } from '../loss-sentences.ts';
 import type { Reading } from '../reading.ts';
@@ -21,23 +22,26 @@ interface Turn {
   readonly endedMs: number | undefined;
   /** Why the holder lost the lock. */
   readonly loss: string | undefined;
+  /** Its lease expired without a renewal after its turn came, so it may have died while it waited. */
+  readonly isUnconfirmed?: boolean;
 }
 
 /** Leaves out the requests whose times the members no longer know. */
 function findTurns(explanation: Explanation | undefined): readonly Turn[] {
   // The holds of a job's lock do not show whether its runs have succeeded.
   if (explanation?.type !== 'key' || explanation.job !== undefined) return [];
-  const all = explanation.holders.map(({ holder }) => holder);
-  const [past, present] = [all.filter(({ to }) => to !== undefined), all.filter(({ to }) => to === undefined)];
-  const holds = [...past, ...present.slice(0, currentMax)].flatMap((holder): Turn[] => {
+  const { past = [], present = [] } = Object.groupBy(explanation.holders, ({ holder }) =>
+    holder.to === undefined ? 'present' : 'past',
+  );
+  const holds = [...past, ...present.slice(0, currentMax)].flatMap(({ holder, explanation: ofLease }): Turn[] => {
     const { identity = {}, lease, token, cause, to, hasWaited, enteredAt, grantedAt, endedAt } = holder;
     const grantedMs = grantedAt?.atMs ?? (to === undefined ? Date.now() - (holder.heldMs ?? 0) : undefined);
     if (grantedMs === undefined || (to !== undefined && endedAt === undefined)) return [];
     const enteredMs = hasWaited ? (enteredAt?.atMs ?? grantedMs) : grantedMs;
     const loss = describeRecordedLoss(identity) ?? (cause === 'expired' ? 'Its lease expired.' : undefined);
-    return [
-      { who: formatParticipant({ ...identity, lease }), token, enteredMs, grantedMs, endedMs: endedAt?.atMs, loss },
-    ];
+    const isUnconfirmed = cause === 'expired' && mayHaveBeenGone(holder, ofLease?.nowMs ?? 0, ofLease?.timeline);
+    const who = formatParticipant({ ...identity, lease });
+    return [{ who, token, enteredMs, grantedMs, endedMs: endedAt?.atMs, loss, isUnconfirmed }];
   });
   const waits = explanation.waiting.slice(0, currentMax).flatMap(({ identity, lease, token, enteredAt }): Turn[] => {
     const open = { grantedMs: undefined, endedMs: undefined, loss: undefined };
@@ -58,10 +62,14 @@ function toLanes(turns: readonly Turn[]): readonly (readonly Turn[])[] {
   return lanes;
 }
 
-function describeTurn({ who, token, enteredMs, grantedMs, endedMs, loss = '' }: Turn): string {
+function describeTurn({ who, token, enteredMs, grantedMs, endedMs, loss = '', isUnconfirmed }: Turn): string {
   if (grantedMs === undefined) return `${who} has waited since ${formatTime(enteredMs)}.`;
   const wait = enteredMs < grantedMs ? ` after waiting from ${formatTime(enteredMs)}` : '';
   const end = endedMs === undefined ? 'now' : formatTime(endedMs);
+  if (isUnconfirmed) {
+    const doubt = 'It showed no sign of life in that time, so it may have died while it waited.';
+    return `${who} had its turn from ${formatTime(grantedMs)} until its lease expired at ${end}${wait}. ${doubt}`;
+  }
   return `${who} held it with the token ${token} from ${formatTime(grantedMs)} until ${end}${wait}. ${loss}`.trim();
 }
 
@@ -80,6 +88,9 @@ export function Timeline({ reading }: { readonly reading: Reading<Explanation> }
       <li class="held">held</li>
       <li class="waited">waited</li>
       <li class="lost">lost, or ended by an operator</li>
+      {lanes.flat().some(({ isUnconfirmed }) => isUnconfirmed) && (
+        <li class="unconfirmed">its turn, but it may have died before</li>
+      )}
     </ul>
   );
   return (
@@ -90,13 +101,12 @@ export function Timeline({ reading }: { readonly reading: Reading<Explanation> }
             <span title={lane[0]?.who}>{lane[0]?.who}</span>
             <div class="track">
               {lane.map((turn) => {
-                const { token, enteredMs, grantedMs, endedMs, loss } = turn;
+                const { token, enteredMs, grantedMs, endedMs, loss, isUnconfirmed } = turn;
+                const look = isUnconfirmed ? 'unconfirmed' : loss ? 'held lost' : 'held';
                 return (
                   <span key={token} role="img" title={describeTurn(turn)} aria-label={describeTurn(turn)}>
                     {enteredMs !== grantedMs && <i class="waited" style={place(enteredMs, grantedMs)} />}
-                    {grantedMs !== undefined && (
-                      <i class={loss ? 'held lost' : 'held'} style={place(grantedMs, endedMs)} />
-                    )}
+                    {grantedMs !== undefined && <i class={look} style={place(grantedMs, endedMs)} />}
                   </span>
                 );
               })}
