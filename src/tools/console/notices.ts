@@ -309,7 +309,7 @@ function groupNotice(group: Group): Notice {
       title: `The group ${name} has no instance`,
       cause: `Its last one was seen at ${formatTime(group.seenAtMs)}.`,
       effect: 'The work of all its partitions is not being done.',
-      steps: ['Start an instance. If all were stopped on purpose, reload this page, which then forgets the group.'],
+      steps: ['Start an instance. If all were stopped on purpose, do nothing: this notice ends after ten minutes.'],
     };
   }
   const avoided = instances.filter(({ status }) => status === 'avoided');

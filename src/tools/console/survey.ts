@@ -13,6 +13,7 @@ import { addRemaining, type LockHolder } from '../../client/listing/read.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { parseLockKey } from '../../proto/lock-key.ts';
 import { ApiError, callUnary } from './api.ts';
+import { type Departure, desertedMs, findDepartures } from './deserted-groups.ts';
 import { decodeBase64 } from './format.ts';
 import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
 import { currentScope } from './scope.ts';
@@ -30,8 +31,8 @@ const timedLocksMax = 200;
 export const longHoldMs = 60_000;
 /** So is a run of that length if it has taken this many times as long as any earlier one. */
 const longRunFactor = 5;
-/** How long a group is still shown after its last instance has gone. */
-const desertedMs = 10 * 60_000;
+/** After a longer time without a survey, as in a hidden tab, the history shows which groups have gone meanwhile. */
+const surveyGapMsMax = 60_000;
 
 export interface Lock extends LockQueue {
   /** That of its first holder. It is known only for a lock with waiters. */
@@ -90,7 +91,7 @@ interface JsonTxn {
 
 /** Surveys the keys under the prefix or, if it is empty, all. With `isLocal`, it reads the member's own copy. */
 export async function takeSurvey(prefix: string, isLocal: boolean, previous: Survey | undefined): Promise<Survey> {
-  const { entries, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
+  const { entries, revision, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
   const all = [...entries.values()];
   const found = findQueues(
     all.filter(({ kind }) => kind !== 'partition'),
@@ -100,7 +101,10 @@ export async function takeSurvey(prefix: string, isLocal: boolean, previous: Sur
   const jobs = findJobs(all, queues, nowMs);
   for (const { lock } of jobs) if (lock !== undefined) queues.delete(lock.name);
   const locks = await addTimes([...queues.values()], isLocal);
-  return { locks, jobs, groups: findGroups(all, previous, nowMs, isComplete), nowMs, isComplete, entries };
+  const needsHistory = prefix === '' && isComplete && nowMs - (previous?.nowMs ?? 0) > surveyGapMsMax;
+  // The rest of the survey is of use without the history.
+  const departures = needsHistory ? await findDepartures(Number(revision)).catch(() => []) : [];
+  return { locks, jobs, groups: findGroups(all, previous, departures, nowMs, isComplete), nowMs, isComplete, entries };
 }
 
 /** Reads one lock, which may be that of a job or a partition. `lock` is undefined if it has no holder. */
@@ -113,7 +117,7 @@ async function readEntries(
   prefix: string,
   isLocal: boolean,
   previous: Survey['entries'] | undefined,
-): Promise<Pick<Survey, 'entries' | 'nowMs' | 'isComplete'>> {
+): Promise<Pick<Survey, 'entries'> & Omit<Names, 'pages'>> {
   const { pages, revision, nowMs, isComplete } = await readNames(prefix, isLocal);
   const entries = new Map<string, Entry>();
   const runs: Entry[][] = [];
@@ -130,7 +134,7 @@ async function readEntries(
     }
   }
   await readValues(runs, entries, revision, isLocal);
-  return { entries, nowMs, isComplete };
+  return { entries, revision, nowMs, isComplete };
 }
 
 interface Names extends Pick<Survey, 'nowMs' | 'isComplete'> {
@@ -220,10 +224,11 @@ function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQue
   });
 }
 
-/** A group without instances has no keys, so the page itself remembers it for a while. */
+/** A group without instances has no keys. It is known from the previous survey, or from a departure in the history. */
 function findGroups(
   entries: readonly Entry[],
   previous: Survey | undefined,
+  departures: readonly Departure[],
   nowMs: number,
   isComplete: boolean,
 ): readonly Group[] {
@@ -234,6 +239,19 @@ function findGroups(
     seenAtMs: nowMs,
   }));
   const names = new Set(present.map(({ fullName }) => fullName));
+  for (const { agoMs, ...group } of departures) {
+    const [fullName, unowned] = [group.namespace + group.name, [...Array(group.count).keys()]];
+    if (names.has(fullName)) continue;
+    before.set(fullName, {
+      ...group,
+      fullName,
+      instances: [],
+      failing: [],
+      unowned,
+      stillUnowned: [],
+      seenAtMs: nowMs - agoMs,
+    });
+  }
   const deserted = [...before.values()]
     .filter(({ fullName, seenAtMs }) => isComplete && !names.has(fullName) && nowMs - seenAtMs < desertedMs)
     .map((group) => ({ ...group, instances: [], failing: [], unowned: [...Array(group.count).keys()] }));

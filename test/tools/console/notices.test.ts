@@ -86,6 +86,30 @@ test('unowned and failing partitions are notices, and so is a group that has los
   await expectText('#notices', 'The group tenants has no instance');
 }, 120_000);
 
+test('a page that is opened after the last instance has gone shows the group, for ten minutes', async () => {
+  const { page, client, expectText } = await start();
+  await client.compact((await client.put('before', '')).revision);
+  const join = (name) => client.partitions(name, { count: 4 }, hang);
+  for (const name of ['gone', 'restarted']) await (await join(name)).close();
+  await join('restarted');
+  for (let count = 0; count < 50; count++) await client.lock('busy', ignore);
+  await page.reload();
+  await expectText('#groups', '4 of 4');
+  await expect.poll(() => page.locator('.notice summary').allInnerTexts()).toEqual(['The group gone has no instance']);
+  await expectText('#groups', '0 of 4');
+  await checkLayouts(page, 'deserted-group');
+  // The members now report every revision as ten minutes older.
+  await page.route('**/v1/lock/holdtimes', async (route) => {
+    const json = await (await route.fetch()).json();
+    for (const time of json.commit_times ?? []) time.min_ago_ms = String(Number(time.min_ago_ms ?? 0) + 600_000);
+    await route.fulfill({ json });
+  });
+  await page.reload();
+  await expectText('#all-well', 'Nothing is wrong');
+  expect(await page.locator('#groups td:first-child').allInnerTexts()).toEqual(['restarted']);
+  await page.unrouteAll({ behavior: 'wait' });
+}, 120_000);
+
 test('a holder that has stopped renewing is a notice before its lease expires', async () => {
   const { page, client, notice, expectText } = await start();
   const { id } = await client.grant('24s');
