@@ -297,6 +297,17 @@ test('a job whose lock is lost is recorded as lost, even if it returns', () =>
     expect((await other.once('a', { occurrence: 'x' }, hang)).lastRun.result).toBe('lost');
   }));
 
+test.each([
+  [/^an operator ended it: the lock was unlocked by \S+ pid \d+/, (other) => other.unlock('once:a')],
+  [/^the lock key was deleted by another client/, (other, { lock }) => other.delete(lock.key)],
+])('a run that is ended records the error %s', (error, end) =>
+  simulated(async ({ cluster, client, other }) => {
+    const job = (run) => end(other, run).then(() => sleep(cluster.clock, 5_000, run.signal));
+    await expect(client.once('a', { occurrence: 'x' }, job)).rejects.toMatchObject({ code: 'not_held' });
+    expect((await other.job('a').show()).runs[0].error).toMatch(error);
+  }),
+);
+
 test('a start whose response was lost does not cost the occurrence its run', () =>
   simulated(async ({ cluster, host, client, other }) => {
     const watch = other.watch({ prefix: 'once:a/' });

@@ -9,8 +9,7 @@ import { onAbort } from '../abort.ts';
 import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import type { LeaseError } from '../errors.ts';
-import type { DeletionCause } from '../watch/causes.ts';
-import type { HeldKey } from '../watch/deletion.ts';
+import type { HeldKey, KeyDeletion } from '../watch/deletion.ts';
 import { ReadyQueue } from './ready-queue.ts';
 import { RenewalStream, type RenewalStreamListener } from './renewal-stream.ts';
 import { Schedule } from './schedule.ts';
@@ -42,7 +41,7 @@ export interface RenewalPartner {
   /** Called before any listener learns that the lease is lost. */
   onRemoved?(lease: TrackedLease): void;
   /** Has the other thread watch a key. `receive` reports its deletion. Returns a function that ends the watch. */
-  watchKey?(held: HeldKey, onDeleted: (cause: DeletionCause | undefined) => void): () => void;
+  watchKey?(held: HeldKey, onDeleted: (deletion: KeyDeletion) => void): () => void;
   /** Says why a pause of this length has cost a lease. */
   explainPause?(pausedMs: number): string;
 }

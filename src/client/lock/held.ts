@@ -10,11 +10,12 @@ import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
+import { escapeControls } from '../listing/escape.ts';
 import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
-import { watchForDeletion } from '../watch/deletion.ts';
+import { type KeyDeletion, watchForDeletion } from '../watch/deletion.ts';
 import type { Subscription } from '../watch/subscription.ts';
 import type { AcquiredKey, QueueParts } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
@@ -92,7 +93,7 @@ export class Held implements AsyncDisposable {
     const { session } = acquired.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
     if (this.#ended === undefined) {
-      this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (cause) => this.#onDeleted(cause));
+      this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
     }
     if (watchDelayMs === undefined) this.#watchKey();
     else if (this.#ended === undefined) {
@@ -361,14 +362,15 @@ export class Held implements AsyncDisposable {
     this.#watchTimer = undefined;
     this.checkForLoss();
     if (this.#ended !== undefined) return;
-    this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (cause) => this.#onDeleted(cause));
+    this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (deletion) => this.#onDeleted(deletion));
   }
 
-  #onDeleted(cause: DeletionCause | undefined): void {
+  #onDeleted({ cause, unlockedBy }: KeyDeletion): void {
     this.#deletionCause = cause;
     // After a pause, the deletion may be seen before the lease's timeout, whose error names the cause and the remedy.
     this.checkForLoss();
-    this.#lose(cause === 'expired' || cause === 'revoked' ? 'lease' : 'deleted', keyDeletedError());
+    if (cause === 'expired' || cause === 'revoked') this.#lose('lease', keyDeletedError());
+    else this.#lose('deleted', unlockedBy === undefined ? keyDeletedError() : unlockedError(unlockedBy));
   }
 }
 
@@ -376,6 +378,10 @@ checkMethods(Held.prototype, ['await held.release(settings?)']);
 
 function keyDeletedError(): LeaseError {
   return new LeaseError('not_held', 'the lock key was deleted by another client, or lost in a recovery of the cluster');
+}
+
+function unlockedError(unlockedBy: string): LeaseError {
+  return new LeaseError('not_held', `an operator ended it: the lock was unlocked by ${escapeControls(unlockedBy)}`);
 }
 
 function releaseAfterCloseError(cause: LeaseError): LeaseError {

@@ -24,7 +24,7 @@ test('an unlock aborts the signal in the middle of a block, and no other lock is
     await rival.unlock('a');
     await wait(1_000);
     expect([signal.aborted, unlocked.held(), kept.held()]).toEqual([true, false, true]);
-    expect(signal.reason.code).toBe('not_held');
+    expect(signal.reason).toMatchObject({ code: 'not_held', message: expect.stringContaining('an operator ended it') });
     main.resume();
   }));
 

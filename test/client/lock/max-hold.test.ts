@@ -49,7 +49,7 @@ test('held() is false after a pause beyond maxHold, before any timer has fired',
 test('a hanging callback whose lock was unlocked is abandoned after maxHold too, and leaves no timer', () =>
   simulated(async ({ cluster, host, client, other }) => {
     const call = client.lock('a', { maxHold: '5s' }, () => other.unlock('a').then(hang));
-    await expect(call).rejects.toThrow('deleted by another client');
+    await expect(call).rejects.toThrow('an operator ended it');
     expect(await client.lock('a', { maxHold: '1h' }, () => 'done')).toBe('done');
     await client.close();
     await sleep(cluster.clock, 100);

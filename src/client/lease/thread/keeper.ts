@@ -77,7 +77,9 @@ export class LeaseKeeper implements RenewalPartner {
   #watch(serial: number, held: HeldKey): void {
     let watch: Subscription | undefined;
     const timer = this.#clock.after(watchDelayMs, () => {
-      watch = watchForDeletion(this.#watchPool, held, (cause) => this.#port.send({ type: 'deleted', serial, cause }));
+      watch = watchForDeletion(this.#watchPool, held, (deletion) =>
+        this.#port.send({ type: 'deleted', serial, deletion }),
+      );
     });
     this.#watches.set(serial, () => {
       this.#watches.delete(serial);

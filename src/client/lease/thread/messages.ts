@@ -1,8 +1,7 @@
 /** The messages between a client's own thread and the worker thread of `maxBlocked` (docs/decisions/0077). */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Instant } from '../../clock.ts';
-import type { DeletionCause } from '../../watch/causes.ts';
-import type { HeldKey } from '../../watch/deletion.ts';
+import type { HeldKey, KeyDeletion } from '../../watch/deletion.ts';
 
 /** A grant or renewal that a member has acknowledged. */
 export interface Confirmation {
@@ -23,7 +22,7 @@ export type ToWorker =
 export type FromWorker =
   | ({ readonly type: 'renewed' } & Confirmation)
   | { readonly type: 'notFound'; readonly serial: number; readonly reason: 'expired' | 'revoked' }
-  | { readonly type: 'deleted'; readonly serial: number; readonly cause: DeletionCause | undefined }
+  | { readonly type: 'deleted'; readonly serial: number; readonly deletion: KeyDeletion }
   | { readonly type: 'failed'; readonly reason: string };
 
 /** One end of the connection. Sending and taking work while either event loop is blocked. */

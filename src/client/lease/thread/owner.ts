@@ -13,8 +13,7 @@ import { onAbort } from '../../abort.ts';
 import type { Clock, Instant } from '../../clock.ts';
 import { formatSeconds } from '../../errors.ts';
 import { warn } from '../../warnings.ts';
-import type { DeletionCause } from '../../watch/causes.ts';
-import type { HeldKey } from '../../watch/deletion.ts';
+import type { HeldKey, KeyDeletion } from '../../watch/deletion.ts';
 import type { LeaseParts } from '../lease.ts';
 import type { RenewalPartner, Renewer } from '../renewer.ts';
 import type { LostReason, TrackedLease } from '../tracked-lease.ts';
@@ -53,7 +52,7 @@ export class LeaseOwner implements RenewalPartner {
   readonly #serials = new Map<TrackedLease, number>();
   readonly #leases = new Map<number, TrackedLease>();
   /** The listeners of the keys that the worker thread watches, by serial. */
-  readonly #watches = new Map<number, (cause: DeletionCause | undefined) => void>();
+  readonly #watches = new Map<number, (deletion: KeyDeletion) => void>();
   #lastSerial = 0;
   #lastWatchSerial = 0;
   #failure: Failure | undefined;
@@ -72,10 +71,10 @@ export class LeaseOwner implements RenewalPartner {
 
   receive(): void {
     const missing = new Map<TrackedLease, LostReason>();
-    const deleted = new Map<number, DeletionCause | undefined>();
+    const deleted = new Map<number, KeyDeletion>();
     for (const message of this.#port.take()) {
       if (message.type === 'deleted') {
-        deleted.set(message.serial, message.cause);
+        deleted.set(message.serial, message.deletion);
         continue;
       }
       if (message.type === 'failed') {
@@ -91,10 +90,10 @@ export class LeaseOwner implements RenewalPartner {
     // The listener of a lost lease or a deleted key may check whether other leases are held. Those could seem expired
     // if their renewals had not been counted yet, so losses and deletions are reported last.
     for (const [lease, reason] of missing) this.#renewer.reportNotFound(lease, reason);
-    for (const [serial, cause] of deleted) this.#watches.get(serial)?.(cause);
+    for (const [serial, deletion] of deleted) this.#watches.get(serial)?.(deletion);
   }
 
-  watchKey({ key, token, revision }: HeldKey, onDeleted: (cause: DeletionCause | undefined) => void): () => void {
+  watchKey({ key, token, revision }: HeldKey, onDeleted: (deletion: KeyDeletion) => void): () => void {
     const serial = ++this.#lastWatchSerial;
     this.#watches.set(serial, onDeleted);
     // The key may be a view of a larger buffer, all of which a message would carry. So the key is copied.
