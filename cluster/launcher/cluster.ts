@@ -110,7 +110,10 @@ export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'comm
   readonly faultEnv?: Readonly<Record<string, string>>;
 }
 
-/** A temporary cluster replaces no other, although an earlier one may have had leases on one of its ports. */
+/**
+ * A new cluster normally makes locks wait, because it may replace one whose holders still run. A temporary cluster
+ * replaces no other, even if an earlier one has used its ports, so it does not wait.
+ */
 export const temporaryClusterEnv = { LEASEHOLD_RECOVERY_WAIT: '0' } as const;
 
 interface ClusterResources {

@@ -1,6 +1,6 @@
 /**
- * A local cluster whose membership can change, for tests and chaos runs. It requests changes through the JSON gateway,
- * and starts new members with empty directories.
+ * A local cluster whose membership can change, for tests and chaos runs. It requests each change through the JSON
+ * gateway of a running member, called `via`, and starts new members with empty directories.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -28,7 +28,7 @@ interface MemberJson {
   readonly isLearner?: boolean;
 }
 
-/** Tests remove members that have only just joined. */
+/** Tests remove a member just after another has joined. By default, that is rejected for the first seconds. */
 const notStrict = '--strict-reconfig-check=false';
 
 export type Ports = Pick<MemberSpec, 'clientPort' | 'peerPort'>;
@@ -111,7 +111,7 @@ export class DynamicCluster {
     return member;
   }
 
-  /** Adds a member at free ports, starts it, and waits until it votes. */
+  /** Adds a member with these ports, starts it, and waits until it votes. */
   async grow(via: MemberProcess, ports: Ports): Promise<MemberProcess> {
     await retryChange(() => addMember(via, peerUrl(ports, this.#scheme)));
     const member = await this.join(ports);

@@ -106,7 +106,8 @@ if (fullPath !== undefined) {
 }
 
 if (corruptPath !== undefined) {
-  // The bundle exports nothing, so append an export. It applies no entry before the event loop runs.
+  // The member is one bundled file that exports nothing, so its class `KvStore` is out of reach. This appends an export
+  // to the source as it is compiled. The patch is in time, because no entry is applied before the event loop runs.
   process.env.NODE_DISABLE_COMPILE_CACHE = '1';
   const { _compile: compile } = Module.prototype;
   Module.prototype._compile = function (source, file, ...rest) {

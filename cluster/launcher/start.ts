@@ -54,12 +54,14 @@ export async function start(argv: readonly string[], context: StartContext): Pro
   }
   if (options.command.length > 0) return await runCommand(options, context);
   const specs = await planMembers(options);
-  const portError = typeof specs === 'string' ? undefined : await checkPortsFree(specs);
-  if (typeof specs === 'string' || portError !== undefined) {
-    context.logError(typeof specs === 'string' ? specs : `leasehold: ${portError}`);
+  if (typeof specs === 'string') {
+    context.logError(specs);
     return 1;
   }
-  return await run(specs, options, context);
+  const portError = await checkPortsFree(specs);
+  if (portError === undefined) return await run(specs, options, context);
+  context.logError(`leasehold: ${portError}`);
+  return 1;
 }
 
 /** Lays out the members from the flags and any existing data, or returns an error message. */
@@ -158,6 +160,7 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
     return `--members: ${JSON.stringify(members)} is not 1, 3 or ${membersMax}`;
   }
   const base = parsed.flags.get('base-port');
+  // The last member's peer port must fit too.
   const highest = 65_535 - (membersMax - 1) * 10 - 1;
   if (base !== undefined && !(/^\d+$/.test(base) && Number(base) >= 1 && Number(base) <= highest)) {
     return `--base-port: ${JSON.stringify(base)} is not a port from 1 to ${highest}`;
@@ -173,6 +176,7 @@ function parseFlags(argv: readonly string[], command: string): StartOptions | st
   const wait = parsed.flags.get('recovery-wait') ?? '0';
   const waitMs = parseDurationMs(wait);
   if (waitMs === undefined) return `--recovery-wait: ${JSON.stringify(wait)} is not 0 or a duration such as 15s`;
+  // With a command after `--`, the cluster is temporary, which rules these flags out.
   const conflict = [
     base !== undefined && '--base-port: a temporary cluster uses free ports',
     parsed.flags.has('data-dir') && '--data-dir: a temporary cluster keeps no data',

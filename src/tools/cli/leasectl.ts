@@ -1,6 +1,6 @@
 /**
- * Runs leasectl from command line to exit code. The caller supplies the environment, so this file never uses `process`.
- * A client is created when a command first needs one.
+ * Runs leasectl from command line to exit code: finds the command, builds the `Context` that it runs in, and turns its
+ * error into a message. The caller supplies the environment as a `Host`, so this file never uses `process`.
  */
 
 import { onAbort } from '../../client/abort.ts';
@@ -105,7 +105,7 @@ function parseInvocation(argv: readonly string[], style: Style): Invocation | st
   return { command, flags, args: commandArgs, argsAfterDashes: Math.min(commandArgs.length, argsAfterDashes) };
 }
 
-/** A team's file supplies the default of --namespace. */
+/** Returns the values of the flags. If the client's certificate is a team's, `--namespace` defaults to that team's. */
 function readFlags({ flags: specs = [] }: Command, given: CommandLine['flags'], { env }: Host): FlagValues {
   const values = new FlagValues(specs, given, env);
   if (given.has('namespace') || !specs.some(({ name }) => name === 'namespace')) return values;
@@ -119,6 +119,10 @@ function readFlags({ flags: specs = [] }: Command, given: CommandLine['flags'], 
   );
 }
 
+/**
+ * The output, the credentials, the endpoints and the client are each created on first use, because many commands need
+ * only some of them. Every client that is opened is added to `clients`, for the caller to close.
+ */
 function createContext({ command, flags, args, argsAfterDashes }: Invocation, host: Host, clients: Client[]): Context {
   const values = readFlags(command, flags, host);
   const { sink, env, interrupted } = host;
@@ -182,9 +186,8 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       (await openClient([endpoint])).clientContext.calls.call(name, request, localRead),
     endpoints: async () => {
       configuredEndpoints ??= resolveEndpoints();
-      if (!command.flags?.some(({ name }) => name === 'cluster') || !values.isOn('cluster')) {
-        return await configuredEndpoints;
-      }
+      const wantsAllMembers = command.flags?.some(({ name }) => name === 'cluster') && values.isOn('cluster');
+      if (!wantsAllMembers) return await configuredEndpoints;
       const { members } = await context.call('memberList', {}, localRead);
       return members.flatMap(({ clientURLs }) => clientURLs);
     },

@@ -1,4 +1,8 @@
-/** Runs the queries of `leasectl why` over gRPC. Keys are relative to a namespace. */
+/**
+ * Implements the queries of `diagnosis/explain.ts` over gRPC, for `leasectl why`. It asks each member for its records
+ * of a lease, and replays the history of a lock's keys with a watch. Without a leader, it reads one member's own copy
+ * of the present keys instead. The diagnosis sees keys without the namespace, which is added and removed here.
+ */
 
 import type { Suggestion } from '../../base/shell.ts';
 import type { Timer } from '../../client/clock.ts';
@@ -43,7 +47,7 @@ class WhySources implements Sources<WireReport> {
   readonly #namespace: string;
   /** Set when a read has found no leader, so that later ones do not wait for one again. */
   #isLocal = false;
-  /** The name that was replayed last. */
+  /** The name that was replayed last, for the advice in an error message. */
   #name: string | undefined;
 
   constructor(context: Context, clientContext: ClientContext, members: readonly MemberEndpoint[], namespace: string) {

@@ -1,4 +1,9 @@
-/** What a user can do on the page: each action's confirmation, its command of `leasectl`, and its result. */
+/**
+ * Defines the actions that a user can take on the page, such as ending a holder or pausing a job. An `Action` has the
+ * texts of its confirmation, the equivalent command of `leasectl`, and the function that performs it.
+ * `views/dialog.tsx` shows it. The work is done by the client library's own code, which `library.ts` connects to the
+ * JSON API.
+ */
 import { formatCommand, type Suggestion, shellWord } from '../../base/shell.ts';
 import { LeaseError } from '../../client/errors.ts';
 import { formatParticipant } from '../../client/listing/format.ts';
@@ -19,14 +24,14 @@ import type { Job } from './survey.ts';
 
 /** What the user has entered in the confirmation. */
 export interface Input {
-  /** Of a pause, as `--for` takes it. */
+  /** The length of a pause, such as `1h`. Empty for a pause without an end. */
   readonly length: string;
   readonly why: string;
   readonly force: boolean;
 }
 
 export interface Action {
-  /** Of the button that opens the confirmation, and of the one in it. */
+  /** The text of the button that opens the confirmation, and of the button that confirms. */
   readonly label: string;
   readonly question: string;
   readonly effect: string;
@@ -51,13 +56,13 @@ export function leasectl(command: string, target: Suggestion = {}, flags: Flags 
   return formatCommand([command, ...given].join(' '), { ...target, connection: connectionFlags() });
 }
 
-/** Stands for this page in the records of unlocks and pauses. */
+/** The name under which the cluster records this user's unlocks and pauses. */
 function caller(): string {
   const { user } = currentScope();
   return user === '' ? 'a user of the console' : `${formatUser(user)} in the console`;
 }
 
-/** `noun` is what the result calls the hold. */
+/** Ends one hold, identified by its token. `noun` is the word for it in the result: `hold` or `run`. */
 export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: LockParticipant, noun = 'hold'): Action {
   const { key, token, lease, host, pid, label, slot } = holder;
   const [who, next] = [formatParticipant(holder), lock.waiters[0]];
@@ -77,7 +82,8 @@ export function endHolder(lock: Pick<LockQueue, 'name' | 'waiters'>, holder: Loc
     isDestructive: true,
     command: () => leasectl('unlock', { token, name: commandName(lock.name) }),
     async perform() {
-      // The value of an election's key or of another client's lock is not ours to change.
+      // Before the key is deleted, its value records who unlocked it. Only the library's locks, which have a `host`,
+      // are marked so. The value of any other key belongs to the application.
       const lastValue =
         host === undefined ? undefined : encodeIdentity({ host, pid, label, slot, unlockedBy: caller() });
       const hasEnded = await new Cleanup(libraryContext('')).delete({ key, token, lastValue }, {}, administrative);
@@ -106,7 +112,10 @@ export function endRun({ fullName, lock }: Job): Action | undefined {
   };
 }
 
-/** Returns undefined unless the job has a schedule whose instances take requests. */
+/**
+ * Runs the time that has failed or was missed, or else the latest one. Returns undefined unless the job has instances
+ * of `client.schedule`, which alone take such requests, and alone record `attempts`.
+ */
 export function runJob(job: Job): Action | undefined {
   if (job.schedule?.attempts === undefined) return undefined;
   const missed = job.status === 'missed' ? new Date(job.schedule.missed?.toMs ?? 0).toISOString() : undefined;

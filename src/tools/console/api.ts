@@ -2,6 +2,9 @@
  * The console's client for the JSON API. The auth token is kept in memory only. Paths under `/v3` are etcd's. Those
  * under `/v1` are leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the
  * leases that expire next.
+ *
+ * The page is served either by a member, or by `leasectl console`, which relays its requests ("behind the command").
+ * `failover.ts` selects the origin to which a request goes.
  */
 import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
 import type { CommitTimesReader } from '../diagnosis/hold-times.ts';
@@ -120,16 +123,18 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   const options = { method: 'POST', body, headers, credentials: credentials(), signal: AbortSignal.timeout(timeoutMs) };
   const response = await fetch(url, options).catch((error: Error) => {
     if (!isBehindCommand()) throw new ApiError(0, 'the member is not responding');
+    // `leasectl console` runs on this machine. If a request fails other than by a timeout, that command has ended.
     const hasEnded = error.name !== 'TimeoutError';
     throw new ApiError(0, hasEnded ? commandEndedText : 'no member responds');
   });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
-  // A member's errors have a message, and never the status 502. These are from a proxy that does not reach the member.
+  // A member's own errors have a message, and never the status 502. So such a response comes from a proxy that cannot
+  // reach the member.
   if (response.status === 502 || (message === undefined && response.status > 502)) {
     throw new ApiError(0, message ?? 'the member is not responding');
   }
-  // The command was started again on the same port, with another secret.
+  // `leasectl console` was started again on the same port, and refuses the secret in this page's address.
   if (response.status === 403 && message === undefined && isBehindCommand()) throw new ApiError(0, commandEndedText);
   throw new ApiError(response.status, message ?? response.statusText);
 }
@@ -186,7 +191,10 @@ export async function signIn(name: string, password: string): Promise<void> {
   user = name;
 }
 
-/** Forgets the token, and has the members invalidate it. Those that the page cannot reach learn it from the others. */
+/**
+ * Forgets the token, and asks each member to invalidate it. A member that the page cannot reach learns of that from the
+ * others.
+ */
 export function signOut(): void {
   for (const origin of token === undefined ? [] : allOrigins()) {
     callUnary('/console/sign-out', {}, origin).catch(() => {});
@@ -210,7 +218,7 @@ export const hasEnded = async (ID: string): Promise<boolean> =>
   (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';
 export const fetchExpiringLeases = (limit: number): Promise<ExpiringLeases> =>
   callUnary('/v1/lease/soonest', { limit });
-/** Reads the member's own records, which needs no leader. */
+/** Returns how long ago each revision was committed. It reads the member's own records, which needs no leader. */
 export const readCommitTimes: CommitTimesReader = async (revisions) => {
   type Times = { readonly commit_times?: readonly { readonly min_ago_ms?: string; readonly max_ago_ms?: string }[] };
   const request = { revisions: revisions.map(String), serializable: true };

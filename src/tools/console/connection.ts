@@ -1,4 +1,13 @@
-/** Polls a member every second, leaves one that cannot serve, and keeps track of who is signed in. */
+/**
+ * Holds the page's connection to the cluster, which the views read as `connection`. It polls the status every second,
+ * and each poll ends in one of three ways:
+ * - The member responds: the status is recorded, with a notice if members are absent or there is no leader.
+ * - The member needs a user: the sign-in form is shown.
+ * - The request fails: a banner or a notice says so.
+ *
+ * If the member does not respond or has no quorum, the page moves to another one (`failover.ts`). It returns to its own
+ * member, which is the one that served the page, once that is ready.
+ */
 import { withdrawnText } from '../../client/errors.ts';
 import {
   ApiError,
@@ -52,13 +61,16 @@ interface State {
   notice: Notice | undefined;
   /** Says which member the page uses, and why. */
   banner: { readonly text: string; readonly links?: readonly MemberLink[] } | undefined;
-  /** `wanted`: a user whom a certificate identifies has asked for the form. */
+  /**
+   * Whether the sign-in form is shown. It is `wanted` if a certificate identifies the user, who has asked to use a
+   * password instead.
+   */
   form: 'none' | 'required' | 'wanted';
   signInError: string;
   isPaused: boolean;
-  /** Changes with the user or their permissions. The views then discard all that they have read. */
+  /** A counter that rises when the user or their permissions change. The views then discard all that they have read. */
   session: number;
-  /** Changes when the data should be read again at once. */
+  /** A counter that rises when the views should read their data again at once. */
   version: number;
 }
 
@@ -107,10 +119,11 @@ async function poll(): Promise<void> {
     recordMembers(status);
     if (state.form === 'wanted') return await awaitSignIn();
     leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
-    const [notice, previous] = [assessCluster(status, leaderlessPolls), currentOrigin()];
-    // This member may be cut off from a working majority.
+    const [notice, polledOrigin] = [assessCluster(status, leaderlessPolls), currentOrigin()];
+    // A member that sees no quorum may only be cut off from a working majority. If another member is ready, the page
+    // moves there, and discards this status.
     if (notice?.severity === 'outage') await leaveMember('has no quorum', 'readyz');
-    if (currentOrigin() === previous && session === state.session) recordStatus(status, notice);
+    if (currentOrigin() === polledOrigin && session === state.session) recordStatus(status, notice);
   } catch (error) {
     if (session !== state.session) return;
     await (error instanceof ApiError && error.needsSignIn ? awaitSignIn() : recordFailure(error));
@@ -119,7 +132,7 @@ async function poll(): Promise<void> {
 
 function recordStatus(status: ClusterStatus, notice: Notice | undefined): void {
   if (recordScope(status)) state.session++;
-  // Authentication has been disabled.
+  // The status names no user although one is signed in, so authentication has been disabled.
   if (isSignedIn() && !status.user) signOut();
   rateHistory.add(status, performance.now());
   const banner = describeFailover('Showing data from');
@@ -170,7 +183,8 @@ function forgetUser(): void {
 }
 
 export async function submitPassword(name: string, password: string): Promise<void> {
-  // Without a quorum, the request fails only after seconds. It is still sent: members can be unready with one.
+  // Without a quorum, the request fails only after seconds, so the error is shown at once. The request is still sent,
+  // because members that are not ready may have a quorum all the same.
   update({ signInError: state.notice === noneReady ? noQuorumText : '' });
   try {
     await signIn(name, password);
@@ -179,12 +193,13 @@ export async function submitPassword(name: string, password: string): Promise<vo
     const isWrong = formatError(error).includes('authentication failed');
     return update({ signInError: isWrong ? 'The name or the password is wrong.' : formatError(error) });
   }
-  // A poll that began without the token must not sign the user out.
+  // A poll that began before the sign-in has no token, and its refusal would sign the user out. A new session makes
+  // `poll` ignore it.
   update({ session: state.session + 1, form: 'required' });
   await poll();
 }
 
-/** The address may name the user's locks, so it is cleared too. */
+/** Signs the user out. The page's address may name their locks, so it is cleared too. */
 export function leave(): void {
   showForm('required');
   changeRoute({ view: '', namespace: '', name: '', filter: '', page: '' });
@@ -216,7 +231,7 @@ function recordMembers({ header, members }: ClusterStatus): void {
   });
 }
 
-/** Returns whether a member passed the check. That may be the same member again. */
+/** Moves to the first member that passes the check, which may be the same one, and returns whether any did. */
 async function leaveMember(reason: string, check: Check): Promise<boolean> {
   if (currentOrigin() === '') failoverReason = reason;
   return await failOver(
@@ -225,7 +240,7 @@ async function leaveMember(reason: string, check: Check): Promise<boolean> {
   );
 }
 
-/** Returns undefined unless the page uses another member. `use` says what for. */
+/** Returns the banner for a page that has left its own member. `use` precedes the other member's name. */
 function describeFailover(use: string): State['banner'] {
   const used = others.find(({ url }) => new URL(url).origin === currentOrigin());
   return used && { text: `${ownName} ${failoverReason}. ${use} ${used.name}.` };

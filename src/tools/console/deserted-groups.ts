@@ -38,7 +38,7 @@ export async function findDepartures(revision: number): Promise<readonly Departu
   });
 }
 
-/** Goes back by 1, 2, 4, … revisions, to the first one that is older than `desertedMs`, or else as far as is allowed. */
+/** Goes back by 1, 2, 4, … revisions, to the first that is older than `desertedMs`, or else by `revisionsMax`. */
 async function findStart(revision: number): Promise<number> {
   const steps = Array.from({ length: Math.log2(revisionsMax) + 1 }, (_, power) => Math.max(1, revision - 2 ** power));
   const times = await readCommitTimes(steps.map(BigInt));

@@ -28,7 +28,7 @@ interface ParsedLine {
   readonly source: string;
 }
 
-/** These lines become events in `lease-ends.ts`, together with what the page observes about the same lease. */
+/** These lines become events in `losses.ts`, together with what the page observes about the same lease. */
 export const lostLeaseMessage = 'a previously renewed lease expired';
 const shownMax = 60;
 /** The leases of a process that dies expire within their TTL, and members notice a death within seconds. */

@@ -10,7 +10,7 @@ const failbackTimeoutMs = 5_000;
 export type Check = 'readyz' | 'livez';
 
 let origin = '';
-let isProbing = false;
+let isCheckingOwn = false;
 let origins: readonly string[] = [];
 
 /** The flags with which `leasectl console` reaches the cluster; undefined if a member has served the page. */
@@ -47,15 +47,15 @@ export const currentOrigin = (): string => origin;
  */
 export async function failOver(urls: readonly string[], check: Check): Promise<boolean> {
   const others = isBehindCommand() ? [] : urls.map((url) => new URL(url).origin);
-  const probes = ['', ...others].map((each) => probe(each, check, failoverTimeoutMs));
-  const first = await Promise.any(probes).catch(() => undefined);
+  const checks = ['', ...others].map((each) => checkHealth(each, check, failoverTimeoutMs));
+  const first = await Promise.any(checks).catch(() => undefined);
   origin = first ?? origin;
   return first !== undefined;
 }
 
 /** Whether the selected member passes the check. */
 export function passes(check: Check): Promise<boolean> {
-  return probe(origin, check, failoverTimeoutMs).then(
+  return checkHealth(origin, check, failoverTimeoutMs).then(
     () => true,
     () => false,
   );
@@ -63,14 +63,14 @@ export function passes(check: Check): Promise<boolean> {
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */
 export async function failBack(): Promise<void> {
-  if (origin === '' || isProbing) return;
-  isProbing = true;
-  origin = await probe('', 'readyz', failbackTimeoutMs).catch(() => origin);
-  isProbing = false;
+  if (origin === '' || isCheckingOwn) return;
+  isCheckingOwn = true;
+  origin = await checkHealth('', 'readyz', failbackTimeoutMs).catch(() => origin);
+  isCheckingOwn = false;
 }
 
 /** Rejects unless a member at this origin passes the check. */
-async function probe(target: string, check: Check, timeoutMs: number): Promise<string> {
+async function checkHealth(target: string, check: Check, timeoutMs: number): Promise<string> {
   const { ok } = await fetch(urlOf(target, `/${check}`), {
     credentials: credentials(),
     signal: AbortSignal.timeout(timeoutMs),

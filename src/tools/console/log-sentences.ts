@@ -1,4 +1,8 @@
-/** Words a member's log line as a sentence about named members. */
+/**
+ * Words one line of a member's log as a sentence for the list of events, with names in place of members' IDs. Several
+ * members often log the same fact, or one member logs it repeatedly. So each sentence also has a `topic` and a
+ * `windowMs`, by which `events.ts` merges such lines into one event.
+ */
 import {
   capitalize,
   formatDelay,
@@ -13,7 +17,10 @@ import {
 export type Fields = Readonly<Record<string, unknown>>;
 
 export interface Sentence {
-  /** A line repeats the previous line of its topic if both have the same `state`, and it follows within `windowMs`. */
+  /**
+   * A line is merged with the previous line of its topic if both have the same `state`, and it follows within
+   * `windowMs`.
+   */
   readonly topic: string;
   readonly state?: string;
   readonly windowMs: number;
@@ -22,6 +29,7 @@ export interface Sentence {
   readonly details?: string;
   /** Overrides the level of the line. */
   readonly level?: 'warn';
+  /** Events of one origin that follow each other closely are shown as a group, because they had one cause. */
   readonly origin?: string;
 }
 
@@ -43,10 +51,12 @@ const always = Number.POSITIVE_INFINITY;
 const routineMessages =
   /^(serving|published|ready to serve|empty data directory|first formation|(the )?first start|no member of the cluster|stopped$|transferred leadership|(sending|receiving) a snapshot|more previously renewed)/;
 
-/** Members that start together wait for each other. They log a wait again, as a warning, if it lasts. */
+/**
+ * Members that start together wait for each other, which is routine. If a wait lasts, they log it again as a warning.
+ */
 const waitMessages = /^(waiting for|all members are empty)/;
 
-/** Slow requests have causes of their own. */
+/** A slow request need not be caused by a member's start or stop, so it is not grouped with those events. */
 const slowMessages = /^(apply request took too long|request stats)$/;
 
 /** The words for the beginning and the end of each kind of problem. Those of a link are followed by its observers. */
@@ -74,7 +84,8 @@ export function toSentence(line: Line): Sentence | undefined {
   if (isBriefWait || routineMessages.test(line.message)) return undefined;
   // The page's own reads are slow during every outage.
   if (/\/(HoldTimes|Look)$/.test(String(line.fields['response type']))) return undefined;
-  // A member that stops or starts is followed by an election, by reports about its links, and by its catching up.
+  // A member that stops or starts is followed by an election, by reports about its links, and by its catching up. These
+  // get a common origin, so that they are shown as one group.
   const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
   if (ofMembers !== undefined) return slowMessages.test(line.message) ? ofMembers : { ...ofMembers, origin: 'members' };
   return describeChange(line) ?? describeAudit(line) ?? quote(line);
@@ -93,7 +104,7 @@ function describeAudit({ message, fields, source, member }: Line): Sentence | un
   const details = Object.entries(object)
     .map(([name, value]) => `${name}: ${format(name, String(value))}`)
     .join('; ');
-  // The page may also observe the holder's loss.
+  // The page may also notice that the holder has lost the lock. That event has the same origin, and so joins this one.
   const origin = message === 'unlock' && { origin: `unlock ${object['key']}` };
   return { topic: text + details, windowMs: repeatWindowMs, text: () => text, details, ...origin };
 }
@@ -147,7 +158,7 @@ function describeChange({
   const membership = membershipTexts.find(([pattern]) => pattern.test(message))?.[1];
   if (membership !== undefined) {
     const sentence = change(`${member('member')} ${membership}.`, urls ? `Its peer address is ${urls}.` : '', always);
-    // A replacement has the name and the address of its predecessor.
+    // A replacement has the name and the address of its predecessor, so the topic uses the ID to keep them apart.
     return { ...sentence, topic: `${id} ${membership} ${urls}` };
   }
   const author = by ? ` by ${by}` : '';

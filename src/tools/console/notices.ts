@@ -1,4 +1,8 @@
-/** Answers "is anything wrong?": words each problem with its effect and its remedy. Performs no I/O. */
+/**
+ * Answers "is anything wrong?" with the notices at the top of the page. Each `Notice` words one problem, with its
+ * effect and its remedy. Those of the cluster come from the members' status reports, and those of the applications from
+ * a `Survey` of their locks, jobs and partitions. Performs no I/O.
+ */
 import { formatParticipant } from '../../client/listing/format.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
 import { activePause, needsAttention } from '../../client/listing/job-status.ts';
@@ -42,7 +46,7 @@ export function findProblems(status: ClusterStatus): readonly DescribedProblem<s
   return describeProblems(
     status.members.map((member) => {
       const { problems: all = [], longest_pause_ms = '0' } = member.report ?? {};
-      // A member that is cut off sends its clients to the others, but without a leader none of them can serve.
+      // The text for `cut_off` says that the member sends its clients to the others. Without a leader, that is untrue.
       const problems = all.filter(({ kind }) => hasLeader || kind !== 'cut_off');
       return {
         id: member.id,
@@ -53,7 +57,7 @@ export function findProblems(status: ClusterStatus): readonly DescribedProblem<s
   );
 }
 
-/** The problems of the cluster, apart from those of `assessCluster`. */
+/** The problems of a cluster, other than absent members and a missing leader, which `assessCluster` words. */
 export function clusterNotices(status: ClusterStatus): readonly Notice[] {
   return [...alarmNotices(status), ...recoveryNotices(status), ...freezeNotices(status), ...healthNotices(status)];
 }
@@ -129,7 +133,7 @@ const healthTexts = {
   'free space': ['A member is short of space', 'It sends its clients to the other members.'],
 } as const;
 
-/** A member that is down has its own notice, and a past pause needs none. */
+/** Omits a member that is down, which has a notice of its own, and a pause of a process, which is already over. */
 function healthNotices(status: ClusterStatus): readonly Notice[] {
   const isUp = (id: string): boolean => status.members.some((each) => each.id === id && each.report !== undefined);
   const problems = findLeader(status) === undefined ? [] : findProblems(status).filter(({ member }) => isUp(member));
@@ -194,6 +198,7 @@ export const isTroubledJob = ({ status, isRunningLong }: Job): boolean => needsA
 export const isTroubledGroup = ({ stillUnowned, failing, instances }: Group): boolean =>
   stillUnowned.length + failing.length > 0 || instances.some(({ status }) => status === 'avoided');
 
+/** Returns a notice for each item. If there are too many, the last one counts them, and links to their view. */
 function summarize<Item>(
   items: readonly Item[],
   toNotice: (item: Item) => Notice,
@@ -269,11 +274,12 @@ function pauseNotice(job: Job): Notice {
   };
 }
 
-/** Describes a time that has failed or was missed. */
+/** Describes a scheduled time whose run has failed, or that got no run. */
 function describeFailedTime(job: Job): Notice {
   const { status, schedule, runs, failed = '' } = job;
   const rerun = runJob(job);
   const common = { severity: 'error', actions: rerun === undefined ? [] : [rerun] } as const;
+  // Only a job with a schedule can be run from this page. Any other needs a call from the application.
   const how = (occurrence: string): string =>
     rerun === undefined ? `: call "once" with the occurrence ${occurrence}, and with retry` : '';
   if (status === 'missed') {
@@ -339,7 +345,7 @@ function groupNotice(group: Group): Notice {
   };
 }
 
-/** Of several holders, the oldest need not be the one that is stuck, so only their list offers to end one. */
+/** Offers to end the holder only if it is the only one. Among several, the oldest need not be the one that is stuck. */
 function longHoldNotice(lock: Lock): Notice {
   const { name, holders, waiters, held } = lock;
   const holder = holders[0] as Lock['holders'][number];

@@ -1,6 +1,12 @@
 /**
- * Finds the locks, jobs and partitions that the user may read, at one revision. It reads the names of all keys, and the
- * values of those that belong to one of the three and have changed since the previous survey.
+ * Takes a survey: finds the locks, jobs and partitions that the user may read, all at one revision. The cluster has no
+ * list of them, so they are recognized by the names of their keys (docs/reference/key-layout.md).
+ *
+ * 1. Read the names of all keys, without values.
+ * 2. Read the values of the keys that belong to a lock, job or group, unless the previous survey has them unchanged.
+ * 3. Assemble the locks, jobs and groups from these keys.
+ *
+ * With `isLocal`, the cluster has no quorum, and the reads use one member's own copy.
  */
 import { addHeld, type HeldTime } from '../../client/listing/held.ts';
 import { listJobs } from '../../client/listing/job-scan.ts';
@@ -29,13 +35,15 @@ const rangesPerRequest = 64;
 const timedLocksMax = 200;
 /** A hold of this length is a problem if others wait for the lock. */
 export const longHoldMs = 60_000;
-/** So is a run of that length if it has taken this many times as long as any earlier one. */
+/**
+ * A run that has lasted `longHoldMs` is a problem if it has also taken this many times as long as any earlier success.
+ */
 const longRunFactor = 5;
 /** After a longer time without a survey, as in a hidden tab, the history shows which groups have gone meanwhile. */
 const surveyGapMsMax = 60_000;
 
 export interface Lock extends LockQueue {
-  /** That of its first holder. It is known only for a lock with waiters. */
+  /** How long its first holder has held it. This is read only for a lock with waiters. */
   readonly held?: HeldTime | undefined;
 }
 
@@ -51,14 +59,17 @@ export interface Job extends JobInfo {
 
 export interface Group extends PartitionGroup {
   readonly fullName: string;
-  /** Those of `unowned` that had no owner in the previous survey either. A move leaves one unowned for a moment. */
+  /**
+   * The partitions of `unowned` that had no owner in the previous survey either. Only these are a problem, because a
+   * partition that moves to another instance is unowned for a moment.
+   */
   readonly stillUnowned: readonly number[];
   /** When it last had an instance. */
   readonly seenAtMs: number;
 }
 
 export interface Survey {
-  /** Without those of jobs and partitions. */
+  /** Omits the locks that jobs and partitions use internally. */
   readonly locks: readonly Lock[];
   readonly jobs: readonly Job[];
   readonly groups: readonly Group[];
@@ -66,7 +77,7 @@ export interface Survey {
   readonly nowMs: number;
   /** False if `namesMax` has cut it short. */
   readonly isComplete: boolean;
-  /** By the key in base64. */
+  /** All keys that were read, by their names in base64. The next survey reuses the values. */
   readonly entries: ReadonlyMap<string, Entry>;
 }
 
@@ -89,7 +100,7 @@ interface JsonTxn {
   readonly clocks_ms?: readonly string[];
 }
 
-/** Surveys the keys under the prefix or, if it is empty, all. With `isLocal`, it reads the member's own copy. */
+/** Surveys the keys under the prefix or, if it is empty, all that the user may read. */
 export async function takeSurvey(prefix: string, isLocal: boolean, previous: Survey | undefined): Promise<Survey> {
   const { entries, revision, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
   const all = [...entries.values()];
@@ -120,20 +131,23 @@ async function readEntries(
 ): Promise<Pick<Survey, 'entries'> & Omit<Names, 'pages'>> {
   const { pages, revision, nowMs, isComplete } = await readNames(prefix, isLocal);
   const entries = new Map<string, Entry>();
-  const runs: Entry[][] = [];
-  // A run ends with its page, because the user may not read the keys between two pages.
+  // Adjacent keys whose values are needed form a span, which one range request reads. A span ends with its page,
+  // because the user may lack the permission for the keys between two pages.
+  const spans: Entry[][] = [];
   for (const page of pages) {
-    let run: Entry[] = [];
+    let span: Entry[] = [];
     for (const json of page) {
       const known = previous?.get(json.key as string);
       const entry = known?.modRevision === BigInt(json.mod_revision ?? 0) ? known : toEntry(json);
       entries.set(json.key as string, entry);
-      const isUnread = entry !== known && entry.kind !== 'other';
-      if (isUnread && run.push(entry) === 1) runs.push(run);
-      if (run.length >= (isUnread ? valuesPerRequest : 1)) run = [];
+      const needsValue = entry !== known && entry.kind !== 'other';
+      if (needsValue && span.length === 0) spans.push(span);
+      if (needsValue) span.push(entry);
+      const endsSpan = needsValue ? span.length >= valuesPerRequest : span.length > 0;
+      if (endsSpan) span = [];
     }
   }
-  await readValues(runs, entries, revision, isLocal);
+  await readValues(spans, entries, revision, isLocal);
   return { entries, revision, nowMs, isComplete };
 }
 
@@ -142,10 +156,12 @@ interface Names extends Pick<Survey, 'nowMs' | 'isComplete'> {
   readonly revision: string;
 }
 
+/** The first request reads at the present revision, written as 0. The later ones use the revision that it reports. */
 async function readNames(prefix: string, serializable: boolean): Promise<Names> {
   const pages: (readonly JsonKey[])[] = [];
   let [count, revision, nowMs] = [0, '0', Date.now()];
-  for (const { key, rangeEnd } of (prefix === '' ? currentScope().readable : undefined) ?? [prefixRange(prefix)]) {
+  const ranges = (prefix === '' ? currentScope().readable : undefined) ?? [prefixRange(prefix)];
+  for (const { key, rangeEnd } of ranges) {
     for (let [from, hasMore] = [key, true]; hasMore;) {
       if (count >= namesMax) return { pages, revision, nowMs, isComplete: false };
       const range = { key: encodeBase64(from), range_end: encodeBase64(rangeEnd), limit: namesPerRequest };
@@ -160,25 +176,27 @@ async function readNames(prefix: string, serializable: boolean): Promise<Names> 
   return { pages, revision, nowMs, isComplete: true };
 }
 
-/** Each run consists of adjacent keys. */
+/**
+ * Fills in the values of `entries`. One transaction reads several spans, until it has about `valuesPerRequest` keys.
+ */
 async function readValues(
-  runs: readonly (readonly Entry[])[],
+  spans: readonly (readonly Entry[])[],
   entries: ReadonlyMap<string, Entry>,
   revision: string,
   serializable: boolean,
 ): Promise<void> {
-  for (let index = 0; index < runs.length;) {
+  for (let index = 0; index < spans.length;) {
     const ranges: object[] = [];
-    for (let count = 0; index < runs.length && count < valuesPerRequest && ranges.length < rangesPerRequest;) {
-      const run = runs[index++] as readonly Entry[];
-      const [first, last] = [run[0], run.at(-1)] as [Entry, Entry];
+    for (let count = 0; index < spans.length && count < valuesPerRequest && ranges.length < rangesPerRequest;) {
+      const span = spans[index++] as readonly Entry[];
+      const [first, last] = [span[0], span.at(-1)] as [Entry, Entry];
       ranges.push({
         key: encodeBase64(first.key),
         range_end: encodeBase64(successor(last.key)),
         revision,
         serializable,
       });
-      count += run.length;
+      count += span.length;
     }
     for (const { key = '', value } of (await read(ranges)).responses.flatMap((each) => each.response_range.kvs ?? [])) {
       const entry = entries.get(key);
@@ -261,7 +279,7 @@ function findGroups(
   });
 }
 
-/** An election normally has waiters for as long as it has a leader. */
+/** Whether others wait for the lock. An election does not count, because its other candidates always wait. */
 export function isContended({ kind, waiters }: LockQueue): boolean {
   return kind !== 'election' && waiters.length > 0;
 }

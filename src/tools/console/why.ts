@@ -1,4 +1,7 @@
-/** Runs the queries of `leasectl why` through the JSON API. Reports the members that the browser cannot reach. */
+/**
+ * Implements the queries of `diagnosis/explain.ts` over the JSON API, so that the page shows what `leasectl why`
+ * prints. It asks each member for its records of a lease, and replays the history of a lock's keys with a watch.
+ */
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
@@ -22,6 +25,7 @@ import { decodeBase64, memberName } from './format.ts';
 import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
 import { commandName, mayRead } from './scope.ts';
 
+/** Turns `agoMs` into `ago_ms`. */
 type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
   : '';
@@ -44,7 +48,7 @@ interface JsonWatchResponse
   readonly header: Json<ResponseHeader>;
 }
 
-/** These three lists are indexed by wire value. */
+/** The JSON API sends the name of an enum's value. Its number is its index in one of these three lists. */
 const endCauses = Object.keys(LeaseEndCause);
 const clientStates = Object.keys(LeaseRenewalsClient);
 const incidentKinds = Object.keys(IncidentKind);
@@ -106,14 +110,19 @@ async function askMember(lease: bigint, origin: string): Promise<Answer> {
   }
 }
 
-/** `selected` is the answer at the origin that the page uses. Behind a load balancer, it may be any member's. */
+/**
+ * Returns one member's records of a lease. It asks the member at its advertised address, unless `selected`, the answer
+ * from the origin that the page uses, is already that member's.
+ *
+ * Behind a load balancer, or from the browser's network, any address may lead to another member. So an answer counts
+ * only if its header names this member.
+ */
 async function fetchReport(
   member: MemberStatus,
   isQueriedMember: boolean,
   lease: bigint,
   selected: Promise<Answer>,
 ): Promise<MemberReport> {
-  // From the browser's network, an advertised address may lead to a different member too.
   const isOwn = (answer: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
   const isAnswered = isQueriedMember && isOwn(await selected);
@@ -174,7 +183,7 @@ async function readRange(range: object, revision: bigint): Promise<readonly Retu
 }
 
 async function readValue(key: string, revision: bigint): Promise<Uint8Array | undefined> {
-  // The member would log its refusal.
+  // A member logs each read that it refuses, so a key that the user may not read is not requested.
   if (!mayRead(prefixRange(key))) return undefined;
   return (await readRange({ key: encodeBase64(key) }, revision))[0]?.value;
 }
@@ -190,7 +199,7 @@ export function holdTimesReader(serializable: boolean): HoldTimesReader {
       });
       return times.map((time) => ({ isKnown: time.is_known, heldMs: time.held_ms, isLowerBound: time.is_lower_bound }));
     } catch (error) {
-      // The rest of the answer is of use without a leader.
+      // Without a leader the times are unknown, but the rest of the explanation is still useful.
       if (error instanceof ApiError && error.isUnavailable) return [];
       throw error;
     }

@@ -1,4 +1,11 @@
-/** Explains a lease, key, lock or job, for `leasectl why` and the console. The caller supplies the queries. */
+/**
+ * Explains a lease, key, lock or job, for `leasectl why` and the console. The caller supplies the queries, as
+ * `Sources`.
+ *
+ * For a name, it replays the history of the name's keys through a `HolderTracker`, which yields the holders and
+ * waiters. For each holder that is shown, it asks all members about the holder's lease, and merges their records into a
+ * `LeaseTimeline`. The result has these facts, and the rows of text that describe them.
+ */
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
@@ -42,6 +49,7 @@ export interface Replayed extends TimeReaders {
   readonly readValue: ValueReader;
 }
 
+/** All that the history says about one name: its holders, its waiters, and the means to read more. */
 type Queue = HolderHistory & Replayed & { readonly name: string };
 
 export interface LeaseExplanation<R extends MemberReport> {
@@ -72,7 +80,10 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
   | { readonly type: 'nothing' }
 );
 
-/** With `isLock`, the name is never read as a lease ID. `pastMax` limits the former holders in the result. */
+/**
+ * Tries the meanings of `name` in turn: a lease ID, one key in the queue of a lock, a lock or ordinary key, and a job.
+ * With `isLock`, it is never read as a lease ID. `pastMax` limits the former holders in the result.
+ */
 export async function explain<R extends MemberReport>(
   name: string,
   sources: Sources<R>,
@@ -85,14 +96,17 @@ export async function explain<R extends MemberReport>(
   }
   const queue = await readQueue(sources, name, pastMax);
   const own = [...queue.past, ...queue.present].filter(({ key }) => key === name);
-  if (own.some(({ lease }) => parseLockKey(name, lease) !== undefined)) {
+  const isKeyOfLock = own.some(({ lease }) => parseLockKey(name, lease) !== undefined);
+  if (isKeyOfLock) {
     const lock = await readQueue(sources, name.slice(0, name.lastIndexOf('/')), pastMax, name);
     return await explainQueue(sources, lock, [[name, describePlace(name, lock)]]);
   }
   if (queue.past.length + queue.present.length > 0) return await explainQueue(sources, queue);
   const job = await findJob(name, queue.readValue);
   if (job !== undefined) return await explainQueue(sources, await readQueue(sources, job.lock, pastMax));
+  // The name is no lock, but there are other keys under `NAME/`, which the rows mention.
   if (queue.others.length > 0) return await explainQueue(sources, queue);
+  // The user may have typed a lock's prefix, such as `invoice/`.
   if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources, { pastMax });
   // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
   const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
@@ -121,6 +135,7 @@ async function explainQueue<R extends MemberReport>(
   const { holders: timed, waiting } = await addTimes([...past, ...present], queue.waiting, queue, () =>
     sources.nowMs(),
   );
+  // `timed` and `holders` have the former holders first, oldest first, and the present ones from `past.length` on.
   const firstShown = Math.max(0, past.length - pastShownMax);
   const holders = await Promise.all(
     timed.map(async (holder, index) => {
@@ -155,10 +170,13 @@ async function explainQueue<R extends MemberReport>(
   return { type: 'key', name, job: job?.info, holders, waiting, isLocal, rows };
 }
 
-/** The token keeps the command from ending the other holders, or a successor if it is run late or twice. */
+/**
+ * Returns the command that ends a holder. It names the holder's token, so that it cannot end another holder, or a
+ * successor if it is run late or twice. A key that is no lock's gets no such advice.
+ */
 function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
   if (holder.key === name || isDoubtful(name, holder)) return [];
-  // An instance of a schedule waits for its callback, even after it has lost the lock.
+  // An instance of a schedule starts no run while its callback is still running, even if that run has lost the lock.
   const effect = isJob
     ? 'ends this run, so that other instances go on; restart this one, which starts no run while it hangs'
     : 'ends this hold, but does not stop its process';
@@ -187,11 +205,15 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
     : [];
 }
 
+/** Whether a key counts as part of the queue, although it may be an application's data. See `mayBeData`. */
 function isDoubtful(name: string, { key, lease }: Waiter): boolean {
   return key !== name && mayBeData(key, lease);
 }
 
-/** Names the first key of the queue that may be data. `unlock` can delete it only if it is a holder. */
+/**
+ * Names the first key of the queue that may be data. The advice to delete it needs a holder, because `unlock` ends no
+ * waiter.
+ */
 function dataRows({ name, present, waiting }: Queue, advise: Suggest): readonly Row[] {
   const doubt = 'but may be data or a resumed election: it is not named after its lease';
   const holder = present.find((each) => isDoubtful(name, each));

@@ -1,7 +1,10 @@
 /**
- * Reconstructs the holders of a key or lock from its event history. A lock is a queue of keys `NAME/…`. The oldest keys
- * hold it, as many as their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock
- * `NAME/1`, neither hold it nor wait for it.
+ * Reconstructs the holders of a key or lock from its event history. The cluster records no grants of a lock, only the
+ * puts and deletions of keys, so `HolderTracker` replays these and applies the lock's rule after each.
+ *
+ * - A lock is a queue of keys `NAME/…`. The oldest keys hold it, as many as their mode allows, and the others wait.
+ * - Other keys under `NAME/`, such as those of the lock `NAME/1`, neither hold it nor wait for it.
+ * - The key `NAME` itself is an ordinary key. Its lease counts as its holder, so a put with another lease ends a hold.
  */
 
 import { decodeIdentity, type Identity } from '../../client/listing/identity.ts';
@@ -75,7 +78,7 @@ export class HolderTracker {
   readonly #waiters = new Map<string, LockMode>();
   readonly #others = new Set<string>();
 
-  /** With `onlyKey`, other former holders are omitted. */
+  /** Keeps the latest `pastMax` former holders. With `onlyKey`, it keeps only the holds of that key. */
   constructor(name: string, pastMax: number, onlyKey?: string) {
     this.#onlyKey = onlyKey;
     this.#name = name;
@@ -96,23 +99,27 @@ export class HolderTracker {
     const isPut = type === EventType.PUT;
     const isInQueue = key !== this.#name;
     const identity = isInQueue ? decodeIdentity(kv.value) : undefined;
-    if (isPut && previous?.lease === lease && previous.token === token) {
+    const isOnlyValueChanged = isPut && previous?.lease === lease && previous.token === token;
+    if (isOnlyValueChanged) {
       previous.identity = identity;
       if (isInQueue) this.#requeue(key, previous, revision);
       return;
     }
-    // One revision may delete a holder and the waiters behind it, which then never held the lock.
+    // A deletion or a change of the lease ends a hold. But one revision may delete a holder and then the waiters behind
+    // it. Those seem to acquire the lock at that same revision, and never held it.
     if (previous?.from !== undefined && previous.from !== revision) {
       this.#recordRelease({ key, ...previous, from: previous.from, to: revision, cause: isPut ? 'replaced' : cause });
     }
-    // Changing a key's lease does not change its position in the queue.
     if (isPut) {
+      // A key keeps its position if its lease changes. If it was a holder, a new hold begins.
       const from = previous?.from === undefined ? undefined : revision;
       const entry = { lease, token, identity, from, hasWaited: false };
       this.#live.set(key, entry);
       if (isInQueue && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
       else if (isInQueue) this.#requeue(key, entry, revision);
-    } else for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
+    } else {
+      for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
+    }
     this.#updateHolders(revision);
   }
 
@@ -133,24 +140,30 @@ export class HolderTracker {
     else this.#waiters.set(key, mode);
   }
 
+  /** Returns undefined unless the key belongs to this lock's queue. `isRewritten`: it was put more than once. */
   #modeOf(key: string, lease: bigint, isRewritten: boolean): LockMode | undefined {
     return key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease, isRewritten) : undefined;
   }
 
-  /** A key that is put again may leave the queue, or enter it at the position of its create revision. */
+  /**
+   * Whether a key belongs to the queue depends on its lease, and on whether it was put more than once (`parseLockKey`).
+   * So a further put can take a key out of the queue, or add it at the position of its create revision.
+   */
   #requeue(key: string, entry: QueueEntry, revision: bigint): void {
     const mode = this.#modeOf(key, entry.lease, true);
-    if ((mode === undefined) === this.#others.has(key)) return;
+    const [isInQueue, wasInQueue] = [mode !== undefined, !this.#others.has(key)];
+    if (isInQueue === wasInQueue) return;
     for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
     const isYounger = (other: string): boolean => (this.#live.get(other) as QueueEntry).token > entry.token;
     if (mode === undefined) {
       entry.from = undefined;
       this.#others.add(key);
     } else if (this.#holders.keys().some(isYounger)) {
-      // Those holders do not notice the key, so they remain holders.
+      // Younger keys already hold the lock. Their clients do not notice this key, so it becomes a further holder.
       entry.from = revision;
       this.#holders.set(key, mode);
     } else {
+      // A map keeps the order of insertion, so the younger waiters are inserted again after this one.
       const behind = [...this.#waiters].filter(([other]) => isYounger(other));
       for (const [other] of behind) this.#waiters.delete(other);
       for (const waiter of [[key, mode] as const, ...behind]) this.#waiters.set(...waiter);

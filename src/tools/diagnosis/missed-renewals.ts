@@ -10,8 +10,8 @@ const libraryKeyPattern = /[0-9a-f]-[0-9a-f]+$/;
  * `key` is a holder's key, and `leftMs` the remaining TTL of its lease.
  *
  * The library renews whenever a third of the TTL has passed. One late renewal is common, but with less than a third
- * left, two in a row have not arrived. Other clients, including those of HTTP locks, choose their own pace and may renew
- * just before the deadline, so their remaining TTL shows nothing.
+ * left, two in a row have not arrived. Other clients, including those of HTTP locks, choose their own pace and may
+ * renew just before the deadline, so their remaining TTL shows nothing.
  */
 export function hasMissedRenewals(key: string, leftMs: number, grantedMs: number): boolean {
   return leftMs < grantedMs / 3 && libraryKeyPattern.test(key);

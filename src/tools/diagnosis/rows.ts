@@ -1,4 +1,8 @@
-/** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
+/**
+ * Formats lease timelines and lock holders as the rows that `leasectl why` prints. A label that begins with spaces
+ * belongs to the row above it. A holder's `from` and `to` are the revisions at which its hold began and ended, so `to`
+ * is undefined for a present holder. Times named `agoMs` are ages, of which the larger is the earlier.
+ */
 
 import { formatHeld } from '../../client/listing/format.ts';
 import { formatIdentity } from '../../client/listing/identity.ts';
@@ -33,7 +37,10 @@ export function formatTimestamp(atMs: number, nowMs: number): string {
   return Math.abs(nowMs - atMs) < dayMs / 2 ? time : `${day} ${time}`;
 }
 
-/** Members note the time of the latest revision every second, and keep fewer notes as these age. */
+/**
+ * A time with at most this error is shown as exact. Members sample the latest revision once a second, and keep fewer
+ * samples as these age, so the time of an old revision is less exact.
+ */
 const exactMsMax = 3_000;
 
 /** Formats a time as exactly as it is known. */
@@ -89,7 +96,7 @@ function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeF
   return `unknown: the members' records cover the last ${formatDuration(recordedMs)}`;
 }
 
-/** `isLocal`: it is from a member's local copy, which may come without history. */
+/** With `isLocal`, the holder was read from one member's own copy, which may come without the history. */
 type ShownHolder = TimedHolder & { readonly isLocal?: boolean };
 
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */
@@ -127,19 +134,25 @@ function missedRenewalRows(key: string, { live, freezes }: LeaseTimeline, nowMs:
 }
 
 /**
- * A holder that gives up may delete its key first, and what happened to its lease afterwards may show why. Trouble that
- * began only after the deletion is another incident.
+ * Whether to show a holder's lease. That is always so for a present holder, and for a hold that ended with its lease.
+ *
+ * Otherwise a client deleted the key. It may have done so because it could not renew, and then the later expiry of its
+ * lease, or an outage, shows why. But trouble that began only after the deletion is unrelated, and would mislead.
  */
 function isLeaseRelevant({ to, endedAt, identity = {} }: ShownHolder, nowMs: number, timeline: LeaseTimeline): boolean {
   const { end, outages } = timeline;
   if (to === undefined || end?.revision === to) return true;
+  // The library, which writes `host`, marks the key of a lock as `lost` if it gives up. This key has no such mark.
   if (identity.host !== undefined && identity.lost !== true) return false;
   const endedAgoMs = nowMs - (endedAt?.atMs ?? nowMs);
   const wasInOutage = outages.some((each) => lengthMs(each) > failoverMs && each.fromAgoMs >= endedAgoMs);
   return wasInOutage || (end?.cause === 'expired' && aliveAgoMs(timeline) + failoverMs >= endedAgoMs);
 }
 
-/** The lease's client was still running at this time. */
+/**
+ * The last time at which the lease's client is known to have run: its last renewal or, without a record of that, the
+ * earliest time at which that renewal can have been.
+ */
 function aliveAgoMs({ renewal, live, end, freezes, outages }: LeaseTimeline): number {
   if (renewal !== undefined) return renewal.agoMs;
   const grantedMs = (end ?? live)?.grantedMs ?? Number.POSITIVE_INFINITY;
@@ -163,8 +176,8 @@ function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimel
 }
 
 /**
- * Whether a former holder may have died while it waited. The lock passes to the next key even if its process is dead, so
- * such a process held it without knowing. A renewal or a write to its key after its turn came rules that out.
+ * Whether a former holder may have died while it waited. The lock passes to the next key even if its process is dead,
+ * so such a process held it without knowing. A renewal or a write to its key after its turn came rules that out.
  */
 export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
   const { hasWaited, grantedAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
@@ -174,8 +187,9 @@ export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: Le
 }
 
 /**
- * Says what ended a hold. A holder that has lost its lock deletes its key just as one that releases it does, and may be
- * unable to record the loss first. A deletion alone therefore never counts as a release.
+ * Says what ended a hold. A holder that has lost its lock deletes its key just as one that releases it does. It tries
+ * to write the reason to the key first (`lost`, `maxHoldMs`), but may fail to. So a deletion without a reason is never
+ * called a release.
  */
 function describeEnd({ to, cause, identity = {} }: Holder, timeline: LeaseTimeline | undefined): string {
   const { host, lost, maxHoldMs, unlockedBy } = identity;

@@ -1,7 +1,10 @@
 /**
- * Merges the members' observations of a lease into one timeline. Times are milliseconds before now, because the
- * members' clocks differ. The result may be incomplete: a member loses its records when it restarts, and an unreachable
- * member contributes none.
+ * Merges the members' records of one lease into a timeline, from which `conclusion.ts` infers why the lease ended. Each
+ * member records the last renewal that it received, the lease's end, and its own incidents: changes of the leader,
+ * stalls and freezes. The result may be incomplete, because a member loses its records when it restarts, and an
+ * unreachable member contributes none.
+ *
+ * The members' clocks differ, so every time is an age in milliseconds (`agoMs`). A larger one is earlier, and 0 is now.
  */
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
@@ -59,6 +62,7 @@ export interface Renewal {
   readonly isGrant: boolean;
 }
 
+/** A period from 10 s ago until 4 s ago is `{ fromAgoMs: 10_000, toAgoMs: 4_000 }`. */
 export interface Interval {
   readonly fromAgoMs: number;
   readonly toAgoMs: number;
@@ -138,25 +142,29 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   );
   const responses = received.map(({ response }) => response);
   const liveStates = responses.flatMap(({ life }) => life ?? []);
+  // A remaining TTL comes from the leader, and proves that the lease exists. A member without a leader reports none,
+  // and may still list a lease that has ended, so another member's record of the end takes precedence over it.
   const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
   const end = withTtl === undefined ? mergeEnds(responses) : undefined;
-  // Without a leader, the remaining TTL is unknown.
   const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
   const toAgoMs = end?.agoMs ?? 0;
   const grantedMs = end?.grantedMs ?? Number(life?.grantedMs ?? 0n);
   const freezes = findFreezes(received);
   const outages = findOutages(responses, reports.length);
-  // The earliest possible time of the last renewal. No lease expires during a freeze or an outage.
+  // The last renewal was at most `survivalMsMax` before the end. Freezes and outages do not count towards that, because
+  // no lease expires during them.
   const suspensions = [...freezes, ...outages].sort((a, b) => b.toAgoMs - a.toAgoMs);
   const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax(grantedMs), suspensions);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
-  // A member also records a renewal that it cannot serve, or that arrives after its client has given up.
+  // Only incidents between the last renewal and the end can explain the end. But a member also records a renewal that
+  // it could not serve, so an incident just before that renewal counts too.
   const unservedMs = renewal?.isGrant === true ? 0 : failoverMs;
   const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, toAgoMs) + unservedMs, toAgoMs };
   const isRecent = (each: Interval): boolean => each.fromAgoMs > toAgoMs && each.toAgoMs <= recent.fromAgoMs;
+  // An expiry or an anonymous revocation may have a cause that only a member which has since restarted had recorded.
   const isUnexplained = end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
-  const renewing = received.find(({ name }) => name === renewal?.member)?.response;
+  const ofRenewingMember = received.find(({ name }) => name === renewal?.member)?.response;
   return {
     live: life && { grantedMs, leftMs: Number(life.leftMs), keyCount: Number(life.keyCount), key: life.key },
     end,
@@ -168,7 +176,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     reappearedAgoMs: Math.max(0, ...responses.map(({ renewals }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges: end === undefined ? [] : findLeaderChanges(reports, responses, recent),
     outages: end === undefined ? [] : outages.filter(isRecent),
-    interruptions: renewing === undefined ? [] : findGaps(findPeriodsWithLeader(renewing)).filter(isRecent),
+    interruptions: ofRenewingMember ? findGaps(findPeriodsWithLeader(ofRenewingMember)).filter(isRecent) : [],
     freezes: (life ?? end) === undefined ? [] : freezes.filter(isRecent),
     missing: [
       ...reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
@@ -180,7 +188,11 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   };
 }
 
-/** Merges the members' records of the lease's end. A slow member applies it later, and only one knows some details. */
+/**
+ * Merges the members' records of the lease's end. A slow member applies the end later, and a restarted one replays it
+ * from its log, so the earliest first-hand record gives the time. Some details, such as who revoked the lease, are
+ * known to only one member.
+ */
 function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined {
   const ends = responses.flatMap(({ end, remembersMs }) =>
     end ? [{ ...end, predatesRecords: end.agoMs >= remembersMs }] : [],
@@ -219,7 +231,10 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   });
 }
 
-/** Returns the time that is `leaseMs` before `agoMs`, not counting `suspensions`, which are oldest first. */
+/**
+ * Goes back from `agoMs` until `leaseMs` have passed outside the `suspensions`, which are oldest first. For example, 10
+ * s before now, with a freeze from 8 s to 3 s ago, is 15 s ago.
+ */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
   return suspensions.reduceRight(
     (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),

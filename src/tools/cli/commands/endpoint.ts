@@ -216,7 +216,7 @@ async function callEachEndpoint<N extends CallName>(
   subject: string,
   request: RequestOf<N>,
 ): Promise<{ readonly responses: readonly EndpointResponse<N>[]; readonly failed: boolean }> {
-  // This getter throws for an unsupported output format.
+  // The first access to `output` throws for an unsupported format, which should happen before any request.
   void context.output;
   const results = await Promise.all(
     (await context.endpoints()).map(async (endpoint): Promise<EndpointResponse<N> | string> => {

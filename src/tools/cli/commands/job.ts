@@ -1,4 +1,8 @@
-/** The commands for one job, wherever it runs: `leasectl job` and `leasectl unschedule`. */
+/**
+ * The commands for one job, wherever it runs: `leasectl job …` and `leasectl unschedule`. The client library's
+ * `JobControl` does the work. This file finds the job by its name, prints the results, and rewrites the library's error
+ * messages so that they name flags instead of options.
+ */
 import { hostname } from 'node:os';
 import { hasCode, LeaseError } from '../../../client/errors.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
@@ -18,7 +22,7 @@ interface FoundJob {
   readonly control: JobControl;
   /** The name as it was given, for messages. */
   readonly quoted: string;
-  /** It runs by `schedule`, and not only by `once`. */
+  /** Whether processes run it with `client.schedule`. Only those take a request to run it; a job of `once` has none. */
   readonly hasInstances: boolean;
 }
 
@@ -149,7 +153,10 @@ schedule keeps running it, and the cluster then expects it again. See docs/devel
 
 export const jobCommands: readonly Command[] = [show, pause, resume, run, unschedule];
 
-/** The argument is the name in the caller's namespace or, failing that, the name with its namespace. */
+/**
+ * Finds the job that the argument names: in the caller's namespace or, failing that, as a name that includes its
+ * namespace. Names are compared as `leasectl jobs` prints them, with control characters escaped.
+ */
 async function findJob(context: Context, command: string, { withSchedule = false } = {}): Promise<FoundJob> {
   const name = requireOneArgument(context, `${command} needs the name of a job, as in: leasectl ${command} nightly`);
   const all = (await readJobsShownAs(context, name)).filter(({ schedule }) => !withSchedule || schedule);
@@ -199,7 +206,7 @@ function stderrLines({ stderr }: JobRun): readonly string[] {
   return lines.map((line) => `  | ${escapeControls(line.replaceAll('\t', '  '))}`);
 }
 
-/** Without milliseconds, as in the tables. */
+/** Removes the milliseconds from an ISO time. */
 function shorten(time: string | undefined): string | undefined {
   return time?.replace(/\.\d+Z$/, 'Z');
 }

@@ -106,6 +106,7 @@ async function streamRange(
     throw error;
   }
   if (last === undefined) return undefined;
+  // Like any read of a range, the result leaves out the keys of locks and elections. `correct` removes them.
   const call = new DataCall(clientContext, { kind: 'read' }, { signal });
   return removeNamespace(
     await call.correct(addNamespace(request, clientContext.namespace), { ...last, kvs }),
@@ -128,7 +129,10 @@ const del: Command = {
   },
 };
 
-/** The read is cheap even on etcd, because the deletion at `revision` has left little else in the range. */
+/**
+ * The deletion of a range spares the keys that may belong to locks, so this tells the user if any were kept. The read
+ * is cheap even on etcd, because the deletion at `revision` has left little else in the range.
+ */
 async function reportKeptKeys(context: Context, range: WireRange, revision: bigint): Promise<void> {
   const { clientContext } = await context.client();
   const request = addNamespace({ ...range, revision }, clientContext.namespace);
@@ -138,7 +142,7 @@ async function reportKeptKeys(context: Context, range: WireRange, revision: bigi
     const kept = keys.length === 1 ? '1 key' : `${keys.length} keys`;
     context.sink.err(`Kept ${kept} that may belong to a lock or an election; --with-locks deletes such keys.\n`);
   } catch (error) {
-    // An error would hide that the deletion has been applied.
+    // The deletion has been applied. Failing the command because of this read would suggest that it was not.
     if (!(error instanceof LeaseError)) throw error;
   }
 }

@@ -1,6 +1,8 @@
 /**
- * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. The client library does
- * the queueing and keeps the session alive. Closing the session releases the lock or leadership.
+ * `leasectl lock` and `leasectl elect`, with the arguments, output and exit codes of etcdctl. Each opens a session,
+ * which is a lease that the client library keeps alive, and waits in the queue under it. It then holds the lock or
+ * leadership until its command ends, the user interrupts, or it is lost. Closing the session revokes the lease, which
+ * releases it. `lock/job.ts` runs the command.
  */
 import { onAbort } from '../../../client/abort.ts';
 import type { Client, Held, Session } from '../../../client/client.ts';
@@ -66,7 +68,7 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     await withLock(context, request, async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
-      // The fencing token is the revision that created the lock's key.
+      // The token is the revision that created the lock's key. If the key has another or is gone, the lock is lost.
       if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
       const maxHoldMs = parseMaxHoldMs(context.values);
       if (argv.length > 0) {
@@ -87,14 +89,19 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   },
 };
 
-/** A lock is released only after all of its command's descendants have exited, so one that waits for it never ends. */
+/**
+ * Rejects `leasectl lock a -- leasectl lock a`. The outer lock is released only after all its command's descendants
+ * have exited, so the inner call would wait forever. The outer call's key and token are in the environment.
+ */
 async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockRequest): Promise<void> {
   const { ETCD_LOCK_KEY: key = '', LEASEHOLD_LOCK_TOKEN: token } = context.env;
   const own = key.startsWith(`${name}/`) ? parseSuffix(key.slice(name.length + 1))?.mode : undefined;
+  // A limited wait ends by itself.
   if (own === undefined || waitMs !== undefined) return;
   const capacity = kind === 'exclusive' ? 1 : kind === 'shared' ? Number.POSITIVE_INFINITY : kind;
+  // Readers, and holders of the same semaphore, can hold the lock together.
   if (capacity > 1 && capacity === own.capacity) return;
-  // The same name is another lock in another cluster or namespace.
+  // In another cluster or namespace, the same name is another lock. The outer call's key does not exist there.
   if (String((await readKey(context, Buffer.from(key))).kvs[0]?.createRevision) !== token) return;
   throw generalError(
     `this command already runs under the lock ${JSON.stringify(name)}, and would wait for itself; locks are not reentrant, so remove one of the two`,
@@ -118,9 +125,12 @@ async function withLock(
         held = await awaitAcquisition(session, acquisition);
       } catch (error) {
         const { lost } = session.lease;
-        // The client closes the session of a waiter that cannot read its queue.
-        if ((lost === 'unreachable' || lost === 'expired' || lost === 'closed') && remainingMs() > 0) return;
-        if (!(error instanceof Exit && error.code === exitCodes.lockBusy && request.waitMs)) throw error;
+        // The session is `closed` if the client has closed it, which it does when a waiter cannot read its queue.
+        const hasLostPlace = lost === 'unreachable' || lost === 'expired' || lost === 'closed';
+        // Returning without `held` starts the next iteration, with a new session.
+        if (hasLostPlace && remainingMs() > 0) return;
+        const hasWaitedInVain = error instanceof Exit && error.code === exitCodes.lockBusy && Boolean(request.waitMs);
+        if (!hasWaitedInVain) throw error;
         throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
       }
       onAcquired(held);
@@ -220,8 +230,9 @@ async function readLeaderKey(
 }
 
 /**
- * Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating
- * the session. A campaign waits while the cluster refuses to create it.
+ * Runs `body` with a session, and closes it afterwards. `body` calls `onAcquired` once it has the lock or leadership. A
+ * positive `waitMs` replaces the command timeout for creating the session. With `isCampaign`, the creation is retried
+ * for as long as the cluster refuses it, as during an alarm.
  */
 async function withSession(
   context: Context,
@@ -245,7 +256,8 @@ async function withSession(
       acquired = held;
     });
   } finally {
-    // A member that refuses the revoke still passes on the deletion of the key.
+    // A member that is short of space refuses the revoke, and the key would block the lock for a whole TTL. Such a
+    // member still accepts a deletion, so the key is deleted too if the revoke is slow.
     const fallback = setTimeout(() => void acquired?.[Symbol.asyncDispose](), slowRevokeMs);
     await session.close(closeSettings(context, session));
     clearTimeout(fallback);

@@ -20,9 +20,11 @@ type Row = readonly string[];
 interface Query {
   readonly prefix: string;
   readonly limit: number;
-  /** Whether it looks for holders that are stuck. */
+  /** Whether `--held-over` is given. */
   readonly isHeldOver: boolean;
-  /** Whether a holder is to be listed. Undefined if its hold time cannot tell. */
+  /**
+   * Whether a holder is to be listed. Undefined if its hold time is unknown, or is a lower bound below `--held-over`.
+   */
   readonly selects: (holder: LockHolder) => boolean | undefined;
 }
 
@@ -147,7 +149,10 @@ async function readLocks(context: Context, query: Query, isLocal: boolean): Prom
   }
 }
 
-/** A partition is meant to be held for as long as its owner runs, unless its next owner is waiting. */
+/**
+ * Whether this is the lock of a partition for which nobody waits. Its owner is meant to hold it for as long as it runs,
+ * so a long hold is no sign of a stuck holder.
+ */
 function isSettledPartition({ holders, waiters }: LockInfo): boolean {
   return waiters.length === 0 && holders.every(({ key }) => parsePartitionKey(decodeUtf8(key)) !== undefined);
 }
@@ -161,7 +166,7 @@ function toRows(lock: LockInfo, { selects }: Query): readonly Row[] {
   return rows.map((row, index) => [...row, index === 0 ? formatParticipants(lock.waiters) : '']);
 }
 
-/** Like the last column, that of the holders is left-aligned. */
+/** `alignColumns` would align the holders to the right. Padding them to one width first keeps them on the left. */
 function alignRows(rows: readonly Row[]): readonly string[] {
   const width = columnWidth(rows.map((row) => row[holderColumn] ?? ''));
   const padded = rows.map((row) => row.with(holderColumn, (row[holderColumn] ?? '').padEnd(width)));

@@ -146,6 +146,7 @@ const replace: Command = {
       peerURLs,
       members.filter((member) => member !== old),
     );
+    // A member has a report only if it has just responded to its peers.
     const { members: looks } = await context.call('look', {}, 'read');
     if (looks.some(({ id, report }) => id === old.ID && report)) {
       throw generalError(`the member ${old.name} is running; stop it and wait a few seconds, or use member remove`);
@@ -159,7 +160,10 @@ const replace: Command = {
   },
 };
 
-/** The leader would reject these URLs only after the old member is gone. */
+/**
+ * The leader checks the new member's URLs too, but only after the old member has been removed. So they are checked
+ * first.
+ */
 function checkNewUrls(urls: readonly string[], others: readonly Member[]): void {
   for (const [index, url] of urls.entries()) {
     if (!isPeerUrl(url)) {

@@ -1,4 +1,12 @@
-/** `leasectl team …`: gives each team a namespace, and a cluster file that reaches nothing else. */
+/**
+ * `leasectl team …`: gives each team a namespace, and a cluster file that reaches nothing else (docs/decisions/0080).
+ *
+ * A team is a role that may use the keys under `NAME/`. Each file of a team, `client.json`, has the certificate of a
+ * user of its own with that role, here called an account. Deleting the user withdraws the file.
+ *
+ * The certificate is signed with the cluster's secret from `member.json`. So a file also stops working if that secret
+ * changes, by a rotation, a restore or a start-over. `FileState` says whether that has happened.
+ */
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -118,7 +126,8 @@ for every team whose file works. After a restore or a start-over none does: name
     const named = [...new Set(context.args.map(checkTeamName))];
     const file = requireMemberFile(context);
     const newest = await findNewestFiles(context, file);
-    // A backup still has the teams that were removed after it. Only the operator knows which they are.
+    // A restore ends all files, and brings back the teams that were removed after the backup. New files would let those
+    // in again. So a team whose file does not work gets a new one only if the operator names it.
     const ended = [...newest.keys()].filter((team) => !isWorking(newest.get(team)?.state) && !named.includes(team));
     const teams = named.length > 0 ? named : [...newest.keys()].filter((team) => !ended.includes(team));
     const endedNote = `These teams may have no working file: ${ended.join(', ')}. Name those that you have not removed in "leasectl team reissue NAME…", and run "leasectl team remove NAME" for the others.`;
@@ -129,7 +138,8 @@ for every team whose file works. After a restore or a start-over none does: name
     if (hasEnabled) print(context, ['Enabled authentication.']);
     for (const [team, target] of targets) {
       const last = newest.get(team);
-      // Another secret gets another user, so that "team list" shows whether the old file is still in use.
+      // Under the same secret, the account is kept. Under another secret, the team gets a further account, so that
+      // "team list" shows whether the old file is still in use.
       if (last?.state === 'current') writeFile(last.account, target);
       else await issueFile(context, nextAccount(team, await listAccounts(context)), target);
       print(context, [`${last === undefined ? `Added ${team}, and wrote` : 'Wrote'} ${target.path}.`]);
@@ -144,7 +154,7 @@ for every team whose file works. After a restore or a start-over none does: name
 
 const isWorking = (state: FileState | undefined): boolean => state === 'current' || state === 'rotating';
 
-/** By team. */
+/** Returns each team's newest account with the state of its file, by the team's name. */
 async function findNewestFiles(
   context: Context,
   file: MemberFile,
@@ -275,7 +285,10 @@ async function findAccounts(context: Context, team: string): Promise<readonly Ac
   return accounts;
 }
 
-/** Returns a line for each file that is known to have been used, and for each member that has missed the change. */
+/**
+ * Deletes the accounts, which ends their files. Returns a line for each file that is known to have been used, and for
+ * each member that has missed the change.
+ */
 async function withdraw(context: Context, accounts: readonly Account[]): Promise<readonly string[]> {
   const lastUses = await findLastUses(context);
   await deleteUsers(context, accounts);
@@ -299,6 +312,7 @@ function describeUse(use: FileUse | undefined, { absent, recordedMs }: LastUses)
   return use.agoMs > recordedMs ? `${seen}, or later: a member has restarted since` : seen;
 }
 
+/** Warns of the `users` who reach every team's keys. `hasEnabled`: this command has just enabled authentication. */
 function describeUnrestricted(users: readonly string[], { label }: MemberFile, hasEnabled: boolean): readonly string[] {
   const others = users.filter((user) => user !== sharedUser).map((user) => escapeControls(user));
   const leasectl = `  leasectl ${label === givenTextLabel ? '' : shell`--cluster-file=${label} `}`;

@@ -5,7 +5,7 @@ interface MemberList {
   readonly members: readonly { readonly id: string; readonly client_urls?: readonly string[] }[];
 }
 
-const probeMsMax = 1_500;
+const healthCheckMsMax = 1_500;
 /** While the page sends requests, the selected member is checked this often. */
 export const checkIntervalMs = 1_000;
 
@@ -67,7 +67,7 @@ export class MemberSelection {
     all.delete(this.#endpoint);
     for (const path of ['/readyz', '/livez']) {
       for (const endpoints of [[this.#endpoint], [...all]]) {
-        const found = await Promise.any(endpoints.map((each) => this.#probe(each, path))).catch(() => undefined);
+        const found = await Promise.any(endpoints.map((each) => this.#checkHealth(each, path))).catch(() => undefined);
         if (found !== undefined) return found;
       }
     }
@@ -75,8 +75,8 @@ export class MemberSelection {
   }
 
   /** Rejects unless the member passes the check at `path`. */
-  async #probe(endpoint: string, path: string): Promise<string> {
-    const signal = AbortSignal.timeout(probeMsMax);
+  async #checkHealth(endpoint: string, path: string): Promise<string> {
+    const signal = AbortSignal.timeout(healthCheckMsMax);
     const get = (each: string): Promise<MemberResponse> =>
       this.#connections.send(endpoint, { method: 'GET', path: each, signal });
     if ((await get(path)).status !== 200) throw new Error(`${endpoint} fails ${path}`);

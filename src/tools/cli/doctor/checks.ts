@@ -1,4 +1,8 @@
-/** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
+/**
+ * The checks of `leasectl doctor` that concern the members. Each turns their status, metrics or health reports into a
+ * `Finding`, which is one line of the output. A check returns undefined if it lacks the data, and a check for a rare
+ * state also if no member is in that state. Performs no I/O.
+ */
 
 import { isSupportedPeerRelease, release as ownRelease } from '../../../base/release.ts';
 import { suggest } from '../../../base/shell.ts';
@@ -23,6 +27,7 @@ export interface MemberStatus {
   readonly clockAheadMs: number | undefined;
 }
 
+/** A member whose status could not be read, because it is down, is not ready or refuses the user. */
 export interface UnreachableMember {
   readonly name: string;
   /** Set if it has `metrics`. */
@@ -203,7 +208,8 @@ function remedyForRefusal({ error }: UnreachableMember): string | undefined {
 function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: boolean): string {
   const hasError = (text: string): boolean => unreachable.some(({ error }) => error.includes(text));
   if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
-  // Members that had ever formed a majority would have published their URLs.
+  // A member publishes its client URLs through the log, which needs a majority. If no absent member has done so, the
+  // cluster has probably never formed.
   if (isLeaderless && unreachable.every(({ error }) => error === notStarted)) {
     return 'start the other members; if they run, this one has never reached them: see its log, and pass each of them alone in --endpoints';
   }
@@ -318,6 +324,7 @@ function checkVersions(members: readonly MemberStatus[]): Finding {
     return finding('versions', false, says, 'see docs/UPGRADING.md#from-an-older-release');
   }
   const ok = versions.length === 1;
+  // The leasehold releases say more than the etcd version, but a member of etcd has none.
   const says = (ok && releases.every(Boolean) ? releases : versions).join(', ');
   return finding('versions', ok, says, 'finish the upgrade: give all members the same release');
 }

@@ -1,6 +1,10 @@
 /**
- * Runs a command under a lock. A separate process, the supervisor, stops the command and its descendants before the
- * lease can expire, even if leasectl is killed. This file sends it the lease's deadline and any reason to stop early.
+ * Runs the command of `leasectl lock` or `leasectl once`, here called a job, while the lock is held. The command and
+ * its descendants, its "tree", must have exited before the lock passes on, even if leasectl is killed or suspended. So
+ * a separate process, the supervisor (`supervision.ts`), stops the tree before the lease can expire.
+ *
+ * This file starts the command, sends the supervisor a `JobState` with the lease's deadline and any reason to stop
+ * early, and prints the events that the supervisor reports.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../../client/abort.ts';
@@ -52,7 +56,8 @@ export async function runJob(context: Context, holder: Holder, spec: JobSpec): P
   const supervisor = new SupervisorHandle(await startProcess('supervisor'));
   let launcher = directLauncher(spec.stderr);
   try {
-    // This is a POSIX session, not the lease session of the lock.
+    // Where it is needed, the command gets a POSIX session of its own, which makes its descendants easier to find. That
+    // is unrelated to the lock's session.
     if (needsSession()) launcher = await startSessionLauncher(spec.stderr);
     return await new Job(context, holder, supervisor).run(spec, launcher);
   } finally {
@@ -104,8 +109,8 @@ class Job {
   }
 
   /**
-   * Stops the command after `ms`. Returns a function to call when its processes have exited: the lock passes on only
-   * then, unless they cannot be killed.
+   * Has the command stopped after `ms`. The lock must not pass on while the command's processes still run, so it is
+   * given up only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
    */
   #startMaxHold(ms: number): () => void {
     const exceed = (): void => this.#holder.held.exceedMaxHold(ms);
@@ -144,6 +149,7 @@ class Job {
     throw generalError(`lock lost: ${await lossReason(this.#holder)}; the command was not run`);
   }
 
+  /** Keeps the supervisor informed until the command has `ended`, and the rest of its tree has exited too. */
   async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
     const { interrupted } = this.#context;
     const sharesTerminal = hasControllingTerminal();

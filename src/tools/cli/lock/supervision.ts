@@ -1,4 +1,12 @@
-/** Monitors the process tree of a command under a lock, stops it when required, and reports when it has exited. */
+/**
+ * Monitors a command under a lock and its descendants (its "tree"), stops them when required, and reports when all have
+ * exited. It normally runs in a process of its own, to which `job.ts` sends updates. It scans the process table
+ * repeatedly, and goes through these phases:
+ * - `running`: until leasectl asks for a stop, or the lease's deadline is near.
+ * - `terminating`: SIGTERM was sent. It lasts for the grace time, and at most until the deadline.
+ * - `killing`: each scan sends SIGKILL to what it finds.
+ * - `done`: the command has exited, and no process is left to wait for. It can follow any phase.
+ */
 import { openTree } from '../../../platform/process-tree.ts';
 import type { ProcessTree, TreeId } from '../../../platform/process-tree-contract.ts';
 import { type Deadline, monotonicMs, msUntil } from './deadline.ts';
@@ -60,7 +68,7 @@ export class Supervision {
     this.#state = state;
     this.#listener = listener;
     this.#tree = tree;
-    this.#schedule(0);
+    this.#stepAfter(0);
   }
 
   update(state: JobState): void {
@@ -68,18 +76,18 @@ export class Supervision {
     this.#state = state;
     if (!changed || this.#phase === 'done') return;
     this.#changedAtMs = monotonicMs();
-    this.#schedule(0);
+    this.#stepAfter(0);
   }
 
-  #schedule(delayMs: number): void {
+  #stepAfter(delayMs: number): void {
     clearImmediate(this.#immediate);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#step(), Math.max(0, delayMs));
   }
 
   #step(): void {
-    // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is
-    // therefore checked before the scan. After it, a stale deadline could stop a command whose lock is still held.
+    // A scan of the process table can block for seconds, during which no update is received. Right after a scan, the
+    // deadline may thus seem to have passed although the lease was renewed. So it is checked before the scan.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
     const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
     const processes = this.#tree.scan();
@@ -89,8 +97,9 @@ export class Supervision {
     else if (isNextPhaseDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
     const nonDaemons = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
-    // leasectl learns of the command's exit from the leader of its POSIX session. If that leader is killed, `exited` is
-    // set although the command may still run, so keep waiting for its PID.
+    // If the command exits by itself, daemons may stay, and with `leaveBackground` all descendants may. Once the tree
+    // is being stopped, all must exit. The command's own PID is awaited even with `leaveBackground`, because `exited`
+    // is also set if only the process that reports the exit (see `launcher.ts`) was killed.
     const awaited = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : nonDaemons;
     this.#finishOrScanAgain(this.#phase === 'running' ? awaited : pids);
   }
@@ -109,9 +118,9 @@ export class Supervision {
     const waitedMs = monotonicMs() - this.#changedAtMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before
-    // that.
-    this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
+    // An immediate runs after pending messages, so the delay uses a deadline that was sent during the scan. A timer
+    // that is set here could fire before that message is received.
+    this.#immediate = setImmediate(() => this.#stepAfter(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 
   #msUntilNextPhase(): number {

@@ -1,7 +1,7 @@
 /**
  * Formats Raft log entries as text and JSON for `leasectl log`. An entry holds a batch of commands, each a msgpack
- * array that `Tuple` reads. core/store/commands/kinds.ts numbers the command kinds, and core/store/commands/command.ts
- * explains them.
+ * array. Every call on a `Tuple` consumes the array's next field, so the order of the calls below is the stored order.
+ * core/store/commands/kinds.ts numbers the command kinds, and core/store/commands/command.ts explains them.
  */
 
 import { decodeMembership } from '../../../core/raft/confchange/membership.ts';
@@ -143,7 +143,6 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 18:
       return commandPart('raise', fieldPart('data-format', tuple.number()));
     case 19:
-      // Kind 20 records how much of the freeze remains.
       return commandPart(
         'freeze',
         durationPart('for', tuple.number()),
@@ -151,6 +150,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
         fieldPart('why', tuple.text()),
       );
     case 20:
+      // Records how much of a freeze remains.
       return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
       // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was

@@ -1,8 +1,10 @@
 /**
- * Output in the user's format. `simple`, `json`, `fields`, `table` and `protobuf` equal etcdctl 3.7's byte for byte,
- * with one exception: for `endpoint status` and `endpoint hashkv`, **`simple` and `table` keep the columns and frames
- * of etcdctl 3.4**. Later etcdctl versions insert columns and draw other frames, which breaks scripts
- * that count columns. `json` and `fields` have the new values by name.
+ * Prints a command's result in the format of `--write-out`. The command describes its result in every format, as a
+ * `ResponseView` or as `Rows`, and `Output` evaluates the one that the user chose.
+ *
+ * The formats equal etcdctl 3.7's byte for byte, with one exception: for `endpoint status` and `endpoint hashkv`,
+ * `simple` and `table` keep the columns and frames of etcdctl 3.4. Later versions insert columns and draw other frames,
+ * which breaks scripts that count columns. `json` and `fields` have the new values by name.
  */
 
 import { escapeControls } from '../../../client/listing/escape.ts';
@@ -130,7 +132,10 @@ export class Output {
     }
   }
 
-  /** Programs get etcdctl's exact bytes, but a terminal would interpret them. */
+  /**
+   * A terminal would interpret control characters in users' data, so they are escaped there. A pipe gets the exact
+   * bytes.
+   */
   #escapeForTerminal(pieces: readonly Piece[]): readonly Piece[] {
     return this.#isTerminal ? pieces.map((piece) => escapeControls(piece, '\n\t')) : pieces;
   }

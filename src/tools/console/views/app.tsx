@@ -52,7 +52,7 @@ const views: Readonly<Record<View, ComponentType<ViewProps>>> = {
   why: WhyView,
 };
 
-/** Each has its title, its view, and that of a single item. */
+/** Each tab has its title, the view that it opens, and the view of a single item, under which it stays selected. */
 const tabs: readonly (readonly [string, View, View?])[] = [
   ['Overview', ''],
   ['Locks', 'locks', 'lock'],
@@ -141,7 +141,10 @@ function Banner(): JSX.Element | null {
   );
 }
 
-/** All that depends on the user's permissions is kept in here, and so is discarded when the user changes. */
+/**
+ * The page of one user. It reads the data that all views share, derives the notices, and shows the selected view. `App`
+ * gives it a new key when the user or their permissions change, which discards all its state.
+ */
 function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   const route = withNamespace(currentRoute());
   const [log] = useState(() => new EventLog());
@@ -150,6 +153,7 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   const readLeases = async (isLocal: boolean, previous: ExpiringLeases = {}): Promise<ExpiringLeases> => {
     if (isLocal) return previous;
     const leases = await fetchExpiringLeases(leasesMax);
+    // A lease that has left the list may have expired, which the log of events looks up.
     log.compare(previous, leases);
     return leases;
   };
@@ -185,7 +189,10 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   );
 }
 
-/** The link or the form that had the focus is gone, so the keyboard continues in the new view. */
+/**
+ * When the view changes, the link or form that had the focus disappears. This moves the focus to the new view, so that
+ * the keyboard continues there. On the first render, it does so only after the sign-in form.
+ */
 function useFocusOnChange(subject: string): { current: HTMLElement | null } {
   const [main, isFirst] = [useRef<HTMLElement>(null), useRef(true)];
   useLayoutEffect(() => {

@@ -25,7 +25,10 @@ function ask(action: Action | undefined): void {
   redraw();
 }
 
-/** The browser returns the focus to the action's button, unless the action has made that disappear. */
+/**
+ * When a dialog closes, the browser returns the focus to the button that opened it. The action may have removed that
+ * button, and then the view gets the focus.
+ */
 function close(): void {
   const { activeElement, body } = document;
   if (activeElement === body || activeElement?.closest('dialog')) {
@@ -43,12 +46,12 @@ export function ActionButton({ action }: { readonly action: Action }): JSX.Eleme
 }
 
 export function ActionDialog(): JSX.Element | null {
-  // The next user must not see this one's question.
+  // This component is removed when the user changes. The next user must not see an open question.
   useEffect(() => () => ask(undefined), []);
   return pending === undefined ? null : <Confirmation action={pending} />;
 }
 
-/** `forbidden`: the user lacks the permission, so nothing is sent. `refused`: `perform` has failed, and may be retried. */
+/** `forbidden`: the user may not write, so nothing is sent. `refused`: `perform` has failed, and may be retried. */
 type Outcome = { readonly state: 'asking' | 'forbidden' | 'working' | 'done' | 'refused'; readonly text: string };
 
 const forbidden: Outcome = {

@@ -21,13 +21,14 @@ export function GroupView({ route, survey: all }: ViewProps): JSX.Element {
   const { namespace, name } = route;
   const find = (survey?: Survey): Group | undefined =>
     survey?.groups.find((each) => each.namespace === namespace && each.name === name);
-  // A group can have thousands of keys, so it is read apart only if the survey of all keys may have missed some.
-  // That read also reports a denial, which must not look like a group without instances.
-  const isListed = (all.data?.isComplete ?? true) && mayRead(prefixRange(namespace + groupPrefix(name)));
-  const own = useReading<Survey | undefined>(String(isListed), async (isLocal, previous) =>
-    isListed ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
+  // The group is usually taken from the survey of all keys, because it can have thousands of keys. It gets a survey of
+  // its own if that one was cut short, or if the user may not read the group. In the second case, the page then shows
+  // the refusal, and not a group without instances.
+  const isInSurvey = (all.data?.isComplete ?? true) && mayRead(prefixRange(namespace + groupPrefix(name)));
+  const own = useReading<Survey | undefined>(String(isInSurvey), async (isLocal, previous) =>
+    isInSurvey ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
   );
-  const survey = isListed ? all : own;
+  const survey = isInSurvey ? all : own;
   const group = find(survey.data);
   const note = group && (
     <>
@@ -47,6 +48,7 @@ export function GroupView({ route, survey: all }: ViewProps): JSX.Element {
   );
 }
 
+/** The filter is either the number of a partition, which selects its owner, or a part of an instance's name. */
 function GroupContent({ group, route }: { readonly group: Group; readonly route: Route }): JSX.Element {
   const filter = route.filter.trim().toLowerCase();
   const partition = /^\d+$/.test(filter) && Number(filter) < group.count ? Number(filter) : undefined;
@@ -122,6 +124,7 @@ interface MapProps {
 function PartitionMap({ group, filter, partition, isSelected }: MapProps): JSX.Element {
   const { count, instances, unowned, failing } = group;
   const widthPerHeight = matchMedia('(max-width: 760px)').matches ? 1 : 4;
+  // Each partition is a square of side 1. The grid has about the wanted shape, and a power of two as its columns.
   const columns = Math.max(8 * widthPerHeight, 2 ** Math.ceil(Math.log2(Math.sqrt(count * widthPerHeight))));
   const gap = columns <= 64 ? 0.08 : 0;
   const toPath = (partitions: readonly number[]): string =>

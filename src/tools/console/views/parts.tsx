@@ -1,4 +1,7 @@
-/** The elements that several views share. */
+/**
+ * The components that several of the console's views share: sections, tables, badges, commands, filters and pages. A
+ * `Reading` is data that is read repeatedly, with its time and the last error (`reading.ts`).
+ */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterStatus, ExpiringLeases } from '../api.ts';
@@ -16,26 +19,26 @@ const delayedMs = 8_000;
 export interface ViewProps {
   readonly route: Route;
   readonly status: ClusterStatus;
-  /** Of all keys that the user may read. */
+  /** All locks, jobs and groups that the user may read. */
   readonly survey: Reading<Survey>;
   readonly leases: Reading<ExpiringLeases>;
   readonly events: readonly EventGroup[];
-  /** There is no notice. */
+  /** True if the page shows no notice of a problem. */
   readonly isWell: boolean;
 }
 
 interface SectionProps {
   readonly title: ComponentChildren;
-  /** It is the title of the view. */
+  /** Whether the title is that of the whole view. */
   readonly isMain?: boolean;
-  /** What the content is made from. */
+  /** The data from which the children are made. */
   readonly reading?: Reading<unknown>;
   readonly note?: ComponentChildren;
   readonly controls?: ComponentChildren;
   readonly children?: ComponentChildren;
 }
 
-/** Says if its data is still being read, could not be read, or is not current. */
+/** A titled part of a view. It says if its data is still being read, could not be read, or is not current. */
 export function Section({ title, isMain = false, reading, note, controls, children }: SectionProps): JSX.Element {
   const Heading = isMain ? 'h1' : 'h2';
   const isStale = reading?.isStale ?? (!connection.isConnected || connection.isPaused);
@@ -97,7 +100,7 @@ export function Table({ id, titles, rows }: TableProps): JSX.Element {
   );
 }
 
-/** A click anywhere in a row follows the link of its name. Selecting a token or a host name also ends with a click. */
+/** A click anywhere in a row follows the link of its name, unless it ends a selection of text, such as a token. */
 function openRow({ currentTarget, target }: MouseEvent): void {
   if ((target as Element).closest('a, button') !== null || getSelection()?.isCollapsed === false) return;
   (currentTarget as Element).querySelector<HTMLElement>('a.name')?.click();
@@ -190,7 +193,10 @@ export interface Page<Item> {
   readonly pager: JSX.Element | null;
 }
 
-/** Selects the page with this number, from 1. By default, turning it changes the address. */
+/**
+ * Returns the page with the number `wanted`, counted from 1. The pager calls `turn`, which by default changes the
+ * address.
+ */
 export function paginate<Item>(
   all: readonly Item[],
   wanted: string,
