@@ -67,7 +67,7 @@ test.each([
   ['lock', (client: Client) => client.lock('a', { ttl: '30s' })],
   ['election', (client: Client) => client.election('a', { ttl: '30s' }).campaign('me').next()],
 ])(
-  'the holder of a %s has missed its renewals once it is dead, and its lease expires as announced',
+  'the holder of the %s has missed its renewals once it is dead, and its lease expires as announced',
   async (_, hold) => {
     await using cluster = await startCluster(1);
     const holder = cluster.process();
