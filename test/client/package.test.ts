@@ -247,7 +247,7 @@ test('strict TypeScript knows the results of a transaction, and no internal memb
     // @ts-expect-error
     client.txn().then(async (t) => t.get('a'));
     // @ts-expect-error
-    client.core;
+    client.clientContext;
     // @ts-expect-error
     (await client.session()).nextSerial();`,
   );

@@ -1,7 +1,8 @@
 /**
- * Selects a member and uses it until it fails. The next is chosen at random among those that have not failed recently,
- * so the clients of a dead member spread over the others. If a connection attempt is slow, other members are tried in
- * parallel.
+ * Chooses the endpoint for a client's calls and streams. All of them use the *current* endpoint until one reports that
+ * it has failed. That endpoint is then *avoided* for a while, which means that it is tried last. The next call chooses
+ * at random among the others, so the clients of a dead member spread over the cluster. If a connection attempt is slow,
+ * other endpoints are tried in parallel. The same reports determine the state of the public `Connection`.
  */
 
 import { onAbort } from '../abort.ts';
@@ -20,6 +21,7 @@ const avoidMsMin = 100;
 const avoidMsMax = 5_000;
 /** Maximum number of endpoints, including discovered ones. */
 const endpointsMax = 64;
+/** Only failures with these codes can make the client count as disconnected. */
 const outageCodes: readonly string[] = ['unavailable', 'timeout', 'no_leader'];
 
 interface Endpoint {
@@ -45,7 +47,7 @@ export class Balancer {
   #current: Endpoint | undefined;
   /** The endpoint last passed to `prefer`, until it fails. It is the leader's, with the option `prefer: 'leader'`. */
   #preferred: Endpoint | undefined;
-  /** The pending choice, shared by all callers. */
+  /** The running search for an endpoint, which all callers of `choose` share, and how many of them still wait. */
   #pendingChoice: Promise<Endpoint> | undefined;
   #waitingCalls = 0;
   /** Failures of any endpoint since a member last served this client. */
@@ -102,7 +104,10 @@ export class Balancer {
     this.#notify();
   }
 
-  /** A response that a member can give `withoutLeader` does not show that the cluster is available. */
+  /**
+   * Reports a response. `withoutLeader` means that the member could have given it from its local state. Such a response
+   * shows that the member works, but not that the cluster is available.
+   */
   reportSuccess(channel: Channel, withoutLeader = false): void {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint !== undefined) endpoint.failures = 0;
@@ -167,7 +172,7 @@ export class Balancer {
     return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
   }
 
-  /** The client is disconnected after as many consecutive failures as it has endpoints. */
+  /** Avoids the endpoint. After as many consecutive failures as there are endpoints, the client is disconnected. */
   #recordFailure(endpoint: Endpoint, error?: LeaseError): void {
     const avoidMs = backoffMs(this.#clock, endpoint.failures++, avoidMsMin, avoidMsMax);
     endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
@@ -185,6 +190,7 @@ export class Balancer {
     for (;;) {
       const done = new AbortController();
       const unsubscribe = onAbort(signal, () => done.abort());
+      // This iterator is lazy: an attempt starts only when `race` takes it, and none starts after the client is closed.
       const endpoints = this.#connectionOrder()
         .values()
         .filter(() => !signal.aborted);
@@ -216,6 +222,7 @@ export class Balancer {
       throw error;
     }
     endpoint.lastError = undefined;
+    // The channel may now lead to another server, with other methods.
     this.features(endpoint.channel).clear();
     return endpoint;
   }

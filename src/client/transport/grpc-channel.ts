@@ -140,7 +140,7 @@ class GrpcConnection implements MemberConnection {
     return this.#waitForConnection(Date.now() + Math.min(timeoutMs, timerMsMax), signal);
   }
 
-  async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+  async checkHealth(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     const deadline = Date.now() + Math.min(timeoutMs, timerMsMax);
     for (let attempt = 0; ; attempt++) {
       await this.#waitForConnection(deadline, signal);

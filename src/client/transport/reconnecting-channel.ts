@@ -1,7 +1,12 @@
 /**
- * The channel to one endpoint, which may be a name with several addresses or a load balancer (docs/decisions/0068). It
- * replaces its connection when the member on it does not serve, because a new one may reach another member. The old
- * connection is given up only once the new one works, and stays open until its calls have ended.
+ * The channel to one endpoint, which may be a name with several addresses or a load balancer (docs/decisions/0068).
+ * Calls use its current connection. A replaced connection stays open until its calls have ended. It has three duties:
+ *
+ * - `ready`, which the `Balancer` calls at first and after a failure, replaces the connection if its member does not
+ *   serve, because a new one may reach another member. The old one is given up only once the new one works.
+ * - `verify` checks a connection that has been quiet, before a write that cannot be repeated.
+ * - The client's credentials (its certificate) change when its cluster file is replaced. A connection with the old ones
+ *   is then *outdated*. `#checkCredentials` replaces it, and `#moveStreams` asks its open streams to follow.
  */
 
 import { inBackground } from '../background.ts';
@@ -10,11 +15,11 @@ import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { race } from './race.ts';
 
-/** One connection, which is made again if it closes. `connect` and `probe` reject like `Channel.ready`. */
+/** One connection, which is made again if it closes. `connect` and `checkHealth` reject like `Channel.ready`. */
 export interface MemberConnection extends Pick<Channel, 'unary' | 'stream' | 'close'> {
   connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<void>;
   /** Connects if needed, and asks whether the member serves. An open connection alone does not show that it runs. */
-  probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean>;
+  checkHealth(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean>;
   /** Calls `callback` when no call is open. */
   whenIdle(callback: () => void): void;
 }
@@ -29,9 +34,12 @@ export interface Dialer {
 
 /** How many new connections are tried at once. */
 const candidatesMax = 4;
-/** The first connection gets longer, because a member that is catching up delays it by a second. */
+/** How long a first connection may take before others are tried. A member that is catching up delays it by 1 s. */
 const slowFirstConnectMs = 1_200;
-/** Bounds of the time between two new connections. It doubles with each, for an endpoint that is a single member. */
+/**
+ * Bounds of the time between two new connections. If the endpoint is a single member, each would only reach that member
+ * again, so the time doubles with each.
+ */
 const reconnectMsMin = 50;
 const reconnectMsMax = 2_000;
 /**
@@ -39,9 +47,9 @@ const reconnectMsMax = 2_000;
  * have closed the connection unnoticed. It is shorter than the default timeouts of all three.
  */
 const unverifiedMsMax = 3_000;
-/** It leaves most of a call's default timeout for another connection. */
+/** The timeout of the health check in `verify`. It leaves most of a call's default timeout for another connection. */
 const verifyTimeoutMs = 1_500;
-/** How often a channel in use looks for new credentials, which reads the cluster file. */
+/** How often a channel in use looks for new credentials. Each look reads the cluster file. */
 const credentialsCheckMs = 2_000;
 const refusalCodes: readonly number[] = [grpcCodes.permissionDenied, grpcCodes.unauthenticated];
 
@@ -51,17 +59,22 @@ export class ReconnectingChannel implements Channel {
   /** The current connection, those being tried, and replaced ones with open calls. */
   readonly #connections = new Set<MemberConnection>();
   #current: MemberConnection;
+  /** The current connection has not been used yet, so it has not failed, and needs no health check. */
   #isNew = true;
   #isClosed = false;
   #checkCredentialsAtMs = 0;
-  /** The open streams that can move to new credentials, and the timer that looks for those meanwhile. */
+  /** The open streams whose owners can reopen them with new credentials, each with its connection. */
   readonly #movable = new Map<StreamSink, MemberConnection>();
   #moveTimer: Timer | undefined;
+  /** When `ready` last opened a new connection, in monotonic ms, and how long the next must wait after that. */
   #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
   /** When the last request that got a response was sent. */
   #verified: Instant | undefined;
   #verifying: Promise<void> | undefined;
-  /** The connection on which a learner has rejected a call since the last `ready`. Probes do not reveal one. */
+  /**
+   * The connection on which a learner (a member without a vote) has rejected a call since the last `ready`. A learner
+   * passes health checks, so only this shows that the connection must be replaced.
+   */
   #learner: MemberConnection | undefined;
   /** The connection on which the member has refused the user, until a call on it succeeds. */
   #refused: MemberConnection | undefined;
@@ -73,8 +86,8 @@ export class ReconnectingChannel implements Channel {
   }
 
   /**
-   * Opens further connections while the earlier ones are slow or have failed: a balancer may have given them to a
-   * member that hangs. Keeps the current one if its member serves, or if it responds and no other works.
+   * Checks the current connection, and opens further ones while the earlier ones are slow or have failed, because a
+   * load balancer may have given those to a member that hangs. The first that works becomes the current one.
    */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
@@ -82,20 +95,21 @@ export class ReconnectingChannel implements Channel {
     const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
     this.#isNew = false;
     this.#learner = undefined;
-    const probe = isNew ? old.connect(timeoutMs, signal).then(() => true) : old.probe(timeoutMs, signal);
+    const health = isNew ? old.connect(timeoutMs, signal).then(() => true) : old.checkHealth(timeoutMs, signal);
     const candidates: MemberConnection[] = [];
-    const keep = probe.then((isServing) => (isServing && !isLearner ? old : Promise.reject()));
-    const attempts = this.#attempts(keep, candidates, start.monotonicMs + timeoutMs, signal);
+    const oldIfServing = health.then((isServing) => (isServing && !isLearner ? old : Promise.reject()));
+    const attempts = this.#attempts(oldIfServing, candidates, start.monotonicMs + timeoutMs, signal);
     const chosen = await race(systemClock, attempts, isNew ? slowFirstConnectMs : undefined);
     if (chosen !== undefined && chosen !== old && this.#current === old) this.#switchTo(chosen);
     for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
-    if (chosen === undefined) await probe;
+    // If none works, the old one is kept, provided that its member has responded at all. Otherwise this rejects.
+    if (chosen === undefined) await health;
     this.#verified = start;
   }
 
   verify(): Promise<void> | undefined {
     if (this.#verified !== undefined && elapsedMs(systemClock, this.#verified) < unverifiedMsMax) return undefined;
-    this.#verifying ??= inBackground(() => this.#probeBeforeWrite()).finally(() => {
+    this.#verifying ??= inBackground(() => this.#checkHealthBeforeWrite()).finally(() => {
       this.#verifying = undefined;
     });
     return this.#verifying;
@@ -147,7 +161,10 @@ export class ReconnectingChannel implements Channel {
     return !this.#isClosed && this.#dialer.isOutdated?.(this.#current) === true;
   }
 
-  /** Moves to new credentials once the member has accepted them, because the old ones are about to be refused. */
+  /**
+   * Replaces an outdated connection, because members will soon refuse its credentials. They may not accept the new ones
+   * yet, so the new connection must first pass a health check.
+   */
   #checkCredentials({ monotonicMs }: Instant): void {
     this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
     // The old credentials may be withdrawn already. A watch that is opened with them is then refused in a message,
@@ -155,13 +172,16 @@ export class ReconnectingChannel implements Channel {
     if (this.#refused === this.#current) this.#replaceIfOutdated();
     if (!this.#isOutdated()) return;
     const [old, candidate] = [this.#current, this.#open()];
-    const probe = inBackground(() => candidate.probe(credentialsCheckMs, undefined)).catch(() => false);
-    void probe.then((isServing) =>
+    const health = inBackground(() => candidate.checkHealth(credentialsCheckMs, undefined)).catch(() => false);
+    void health.then((isServing) =>
       isServing && this.#current === old ? this.#switchTo(candidate) : this.#discard(candidate),
     );
   }
 
-  /** An open stream would otherwise keep the old credentials in use, so an operator could not see them go. */
+  /**
+   * Runs `#moveStreams` periodically while there are movable streams. Otherwise a stream would keep its outdated
+   * connection open, and an operator who waits for the old credentials to go out of use would wait for ever.
+   */
   #scheduleMoves(): void {
     if (this.#isClosed || this.#moveTimer !== undefined || this.#movable.size === 0) return;
     const move = async (): Promise<void> => {
@@ -172,15 +192,16 @@ export class ReconnectingChannel implements Channel {
     this.#moveTimer = inBackground(() => systemClock.after(credentialsCheckMs, () => void move(), 'background'));
   }
 
-  /** A stream that works stays where it is until the member has accepted the new credentials. */
+  /** Asks the streams on outdated connections to reopen, but only once the member has accepted the new credentials. */
   async #moveStreams(): Promise<void> {
     if (this.#isOutdated()) return this.#checkCredentials(readClocks(systemClock));
     const outdated = [...this.#movable].filter(([, each]) => each !== this.#current && this.#dialer.isOutdated?.(each));
-    if (outdated.length === 0 || !(await this.#current.probe(credentialsCheckMs, undefined).catch(() => false))) return;
-    for (const [sink] of outdated) sink.outdated?.();
+    if (outdated.length === 0) return;
+    const isServing = await this.#current.checkHealth(credentialsCheckMs, undefined).catch(() => false);
+    if (isServing) for (const [sink] of outdated) sink.outdated?.();
   }
 
-  /** After a failure, a connection with old credentials would only keep reconnecting in vain. */
+  /** Called after a failure. An outdated connection would then only reconnect in vain, so it is replaced unchecked. */
   #replaceIfOutdated(): void {
     if (!this.#isOutdated()) return;
     this.#switchTo(this.#open());
@@ -205,9 +226,9 @@ export class ReconnectingChannel implements Channel {
     this.#replaceIfOutdated();
   }
 
-  async #probeBeforeWrite(): Promise<void> {
+  async #checkHealthBeforeWrite(): Promise<void> {
     const sent = readClocks(systemClock);
-    if (!(await this.#current.probe(verifyTimeoutMs, undefined))) {
+    if (!(await this.#current.checkHealth(verifyTimeoutMs, undefined))) {
       throw new CallFailure(
         grpcCodes.unavailable,
         `${this.endpoint} has no leader, or is cut off, catching up or short of space`,
@@ -222,6 +243,7 @@ export class ReconnectingChannel implements Channel {
     const nowMs = systemClock.monotonicMs();
     const { atMs, delayMs } = this.#reconnect;
     if (this.#isClosed || nowMs - atMs < delayMs) return false;
+    // After a long time without a new connection, the earlier trouble is over, and the delay starts again.
     const hasRecovered = nowMs - atMs > 4 * reconnectMsMax;
     this.#reconnect = { atMs: nowMs, delayMs: hasRecovered ? reconnectMsMin : Math.min(reconnectMsMax, 2 * delayMs) };
     return true;

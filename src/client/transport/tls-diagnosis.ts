@@ -12,10 +12,10 @@ import { parseHost, socketPath } from './endpoint.ts';
 import { type ClientTls, sentServerName } from './tls.ts';
 
 /**
- * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate
- * sends nothing, so a timeout means that the probe found no cause.
+ * The second connection waits this long for the handshake, and as long again for a rejection. A member that accepts the
+ * certificate sends nothing, so a timeout means that no cause was found.
  */
-const probeMsMax = 1_000;
+const waitMsMax = 1_000;
 /** Matches Node's message for a failed TCP connection, such as `connect ECONNREFUSED`. No certificate was involved. */
 const connectErrorPattern = /\bconnect E[A-Z]+/;
 /** Captures the name of a TLS certificate alert, such as `bad certificate` or `unknown ca`, from OpenSSL's message. */
@@ -29,7 +29,7 @@ export class TlsDiagnosis {
   readonly #closed = new AbortController();
   readonly #report: (reason: string) => void;
   #lastReportedCause: string | undefined;
-  #lastProbe: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
+  #lastSearch: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
 
   /** `report` is called when a certificate is the cause, unless the cause is the same as the last time. */
   constructor(target: string, loadTls: () => ClientTls, report: (reason: string) => void) {
@@ -41,10 +41,10 @@ export class TlsDiagnosis {
   /** Replaces the connection error of grpc-js if a certificate is the cause. Never rejects. */
   async explain(error: string): Promise<string> {
     if (this.#closed.signal.aborted || connectErrorPattern.test(error)) return error;
-    if (this.#lastProbe === undefined || performance.now() - this.#lastProbe.atMs > reuseMs) {
-      this.#lastProbe = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
+    if (this.#lastSearch === undefined || performance.now() - this.#lastSearch.atMs > reuseMs) {
+      this.#lastSearch = { atMs: performance.now(), result: this.#findCause().catch(() => undefined) };
     }
-    const found = await this.#lastProbe.result;
+    const found = await this.#lastSearch.result;
     const reason = `${found ?? error}${this.#validityNote()}`;
     if (found !== undefined && found !== this.#lastReportedCause) {
       this.#lastReportedCause = found;
@@ -57,7 +57,7 @@ export class TlsDiagnosis {
     this.#closed.abort();
   }
 
-  #probe(): Promise<string | undefined> {
+  #findCause(): Promise<string | undefined> {
     const { secureContext, rejectUnauthorized, serverName } = this.#loadTls();
     const path = socketPath(this.#target);
     const host = path === undefined ? parseHost(this.#target) : 'localhost';
@@ -74,7 +74,7 @@ export class TlsDiagnosis {
         socket.destroy();
         resolve(reason);
       };
-      const timer = setTimeout(finish, probeMsMax);
+      const timer = setTimeout(finish, waitMsMax);
       const unsubscribe = onAbort(this.#closed.signal, () => finish());
       socket.on('error', (error) => {
         const serverVerificationFailed = Boolean(rejectUnauthorized && socket.authorizationError);

@@ -10,7 +10,7 @@ test.each([
   let credentials = 'old';
   const dial = () => {
     const used = credentials;
-    return { used, unary: async () => used, probe: async () => isAccepted, whenIdle: () => {}, close: () => {} };
+    return { used, unary: async () => used, checkHealth: async () => isAccepted, whenIdle: () => {}, close: () => {} };
   };
   const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: ({ used }) => used !== credentials });
   credentials = 'new';
@@ -26,7 +26,7 @@ test('a connection with old credentials is closed instead of tried, and the erro
     const connection = { credentials, isClosed: false, whenIdle: (callback) => callback() };
     const fail = () => Promise.reject(new Error(`no connection with the ${connection.credentials} credentials`));
     connections.push(
-      Object.assign(connection, { connect: fail, probe: fail, close: () => (connection.isClosed = true) }),
+      Object.assign(connection, { connect: fail, checkHealth: fail, close: () => (connection.isClosed = true) }),
     );
     return connection;
   };
@@ -41,8 +41,8 @@ test.each([true, false])('an open stream is told to move only if the new credent
   vi.useFakeTimers();
   onTestFinished(() => vi.useRealTimers());
   let credentials = 'old';
-  const probe = () => (isAccepted ? Promise.resolve(true) : Promise.reject(new Error('bad certificate')));
-  const dial = () => ({ credentials, probe, connect: probe, stream() {}, whenIdle() {}, close() {} });
+  const checkHealth = () => (isAccepted ? Promise.resolve(true) : Promise.reject(new Error('bad certificate')));
+  const dial = () => ({ credentials, checkHealth, connect: checkHealth, stream() {}, whenIdle() {}, close() {} });
   const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: (c) => c.credentials !== credentials });
   const outdated = vi.fn();
   channel.stream('/watch', {}, { outdated });
@@ -66,7 +66,7 @@ test.each([
   };
   const dial = () => {
     const used = credentials;
-    return { used, unary, stream: () => used, probe: () => new Promise(() => {}), whenIdle() {} };
+    return { used, unary, stream: () => used, checkHealth: () => new Promise(() => {}), whenIdle() {} };
   };
   const channel = new ReconnectingChannel('member:2379', { dial, isOutdated: ({ used }) => used !== credentials });
   for (const path of calls) await channel.unary(path).catch(() => {});

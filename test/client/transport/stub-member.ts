@@ -44,7 +44,7 @@ export class StubMember {
     server.on('stream', (stream, headers) => {
       const path = String(headers[':path']);
       stream.on('error', () => {});
-      // The channel's probe of an existing connection is not one of the calls under test.
+      // The channel's health check of an existing connection is not one of the calls under test.
       if (path === '/grpc.health.v1.Health/Check') return respond(stream, new Uint8Array(), grpcCodes.unimplemented);
       member.calls.push(path);
       onCall(stream, path, headers);
