@@ -1,5 +1,4 @@
 /** Checks that the folders of `src/` depend one way. Type imports count like any other. */
-import { isBuiltin } from 'node:module';
 import { type Import, importsOf, type Problem, type Source } from './source.ts';
 
 export interface Layer {
@@ -17,7 +16,7 @@ const client = ['client/listing', 'credentials', 'client'];
 const operation = ['server/log', 'server/config', 'server/metrics', 'server/process'];
 
 /** The layers of `src/`, lowest first. A file belongs to the innermost folder that is listed. */
-const layers: ReadonlyMap<string, Layer> = new Map([
+export const layers: ReadonlyMap<string, Layer> = new Map([
   ['base', pure()],
   ['proto', pure()],
   ['core/raft', pure('base')],
@@ -163,10 +162,7 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
 
 /** Checks an external import. The pure core may import none, except crc32 and msgpackr in one file each. */
 function checkExternalImport(path: string, layer: Layer, imported: Import): string | undefined {
-  if (!layer.pure) {
-    const bare = !imported.specifier.startsWith('node:') && isBuiltin(imported.specifier);
-    return bare ? `Node modules are imported as node:${imported.specifier}` : undefined;
-  }
+  if (!layer.pure) return undefined;
   if (imported.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
   if (imported.specifier === 'msgpackr/pack' && path === 'src/core/store/commands/msgpack.ts') return undefined;
   const what = imported.specifier.startsWith('node:') ? 'a Node module' : 'a package';
@@ -183,7 +179,10 @@ function checkInternalImport(folder: string, layer: Layer, imported: Import): st
   return `${folder} must not import from ${to} (${target})`;
 }
 
-/** Reports each import cycle once, at the import that closes it. Type imports count, as they hinder reading too. */
+/**
+ * Reports each import cycle once, at the import that closes it. Type imports count, as they hinder reading too. Biome's
+ * `noImportCycles` misses those written as `import('…').Type`.
+ */
 export function checkCycles(sources: readonly Source[]): readonly Problem[] {
   const graph = new Map<string, readonly Import[]>(sources.map((source) => [source.path, importsOf(source)]));
   const problems: Problem[] = [];

@@ -1,31 +1,10 @@
 /**
- * Checks that the deterministic core is pure: synchronous, without clocks, randomness or mutable module-level state.
- * Globals are banned by name, so a local variable called `process` is rejected too.
+ * Checks that the deterministic core is synchronous, and has no mutable module-level state. `biome.json` bans its use
+ * of clocks, randomness and other globals.
  */
 import ts from 'typescript';
 import { isPure } from './layers.ts';
 import { lineOf, type Problem, type Source, walk } from './source.ts';
-
-const bannedNames: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    Promise: 'the core is synchronous',
-    setTimeout: 'no timers',
-    setInterval: 'no timers',
-    setImmediate: 'no timers',
-    clearTimeout: 'no timers',
-    clearInterval: 'no timers',
-    clearImmediate: 'no timers',
-    queueMicrotask: 'no timers',
-    Date: 'no clock',
-    performance: 'no clock',
-    process: 'no process',
-    console: 'no output',
-    fetch: 'no I/O',
-    crypto: 'no randomness',
-    globalThis: 'no globals',
-    require: 'no dynamic loading',
-  }),
-);
 
 export function checkPurity(sources: readonly Source[]): readonly Problem[] {
   return sources.filter((source) => isPure(source.path)).flatMap(checkFile);
@@ -43,11 +22,6 @@ function checkFile(source: Source): readonly Problem[] {
       add(node, 'await');
     } else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
       add(node, 'import()');
-    } else if (ts.isPropertyAccessExpression(node) && node.getText(source.tree) === 'Math.random') {
-      add(node, 'Math.random');
-    } else if (ts.isIdentifier(node) && isFreeName(node)) {
-      const why = bannedNames.get(node.text);
-      if (why !== undefined) add(node, `${node.text} (${why})`);
     } else if (ts.isPropertyDeclaration(node) && isMutableStatic(node)) {
       add(node, 'a static field that is not readonly');
     }
@@ -56,22 +30,6 @@ function checkFile(source: Source): readonly Problem[] {
     if (ts.isVariableStatement(statement)) checkTopLevel(source, statement, add);
   }
   return problems;
-}
-
-/** False for property names, such as `record.process` and `{ process: 1 }`. */
-function isFreeName(node: ts.Identifier): boolean {
-  const parent = node.parent;
-  if (ts.isPropertyAccessExpression(parent)) return parent.expression === node;
-  if (ts.isQualifiedName(parent)) return parent.left === node;
-  const isMember =
-    ts.isPropertyAssignment(parent) ||
-    ts.isPropertySignature(parent) ||
-    ts.isPropertyDeclaration(parent) ||
-    ts.isMethodDeclaration(parent) ||
-    ts.isMethodSignature(parent) ||
-    ts.isGetAccessor(parent) ||
-    ts.isSetAccessor(parent);
-  return !(isMember && parent.name === node);
 }
 
 function isMutableStatic(node: ts.PropertyDeclaration): boolean {

@@ -21,7 +21,6 @@ export interface Source {
 export interface Import {
   readonly specifier: string;
   readonly target: string | undefined;
-  readonly typeOnly: boolean;
   readonly line: number;
 }
 
@@ -51,21 +50,21 @@ export function lineOf(source: Source, node: ts.Node): number {
 /** Every static import and re-export of a file, and `import('…')` with a literal. */
 export function importsOf(source: Source): readonly Import[] {
   const found: Import[] = [];
-  const add = (specifier: string, typeOnly: boolean, node: ts.Node): void => {
+  const add = (specifier: string, node: ts.Node): void => {
     const isRelative = specifier.startsWith('.');
     const target = isRelative ? posix.normalize(posix.join(posix.dirname(source.path), specifier)) : undefined;
-    found.push({ specifier, target, typeOnly, line: lineOf(source, node) });
+    found.push({ specifier, target, line: lineOf(source, node) });
   };
   walk(source.tree, (node) => {
     if (ts.isImportDeclaration(node) && ts.isStringLiteral(node.moduleSpecifier)) {
-      add(node.moduleSpecifier.text, importIsTypeOnly(node), node);
+      add(node.moduleSpecifier.text, node);
     } else if (ts.isExportDeclaration(node) && node.moduleSpecifier && ts.isStringLiteral(node.moduleSpecifier)) {
-      add(node.moduleSpecifier.text, node.isTypeOnly, node);
+      add(node.moduleSpecifier.text, node);
     } else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
       const first = node.arguments[0];
-      if (first && ts.isStringLiteral(first)) add(first.text, false, node);
+      if (first && ts.isStringLiteral(first)) add(first.text, node);
     } else if (ts.isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) {
-      if (ts.isStringLiteral(node.argument.literal)) add(node.argument.literal.text, true, node);
+      if (ts.isStringLiteral(node.argument.literal)) add(node.argument.literal.text, node);
     }
   });
   return found;
@@ -77,13 +76,4 @@ export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
     visit(child);
     walk(child, visit);
   });
-}
-
-function importIsTypeOnly(node: ts.ImportDeclaration): boolean {
-  const clause = node.importClause;
-  if (clause === undefined) return false;
-  if (clause.isTypeOnly) return true;
-  const names = clause.namedBindings;
-  if (clause.name !== undefined || names === undefined || !ts.isNamedImports(names)) return false;
-  return names.elements.length > 0 && names.elements.every((element) => element.isTypeOnly);
 }

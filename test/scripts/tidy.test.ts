@@ -1,21 +1,28 @@
-/** Each rule of `scripts/tidy` rejects a minimal violation and accepts similar valid code. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+/** Each rule of `scripts/tidy`, and each that `biome.json` adds, rejects a minimal violation and accepts valid code. */
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, test } from 'vitest';
-import { checkLayerOrder } from '../../scripts/tidy/layers.ts';
+import { biome, root } from '../../scripts/steps.ts';
+import { checkLayerOrder, layers } from '../../scripts/tidy/layers.ts';
 import { tidy } from '../../scripts/tidy.ts';
 import { tempDir } from '../support/temp.ts';
 
 const header = '/** A header. */\n';
 
-/** Writes a tree, including an empty invariants page, and returns its violations as `file:line reason`. */
-function violations(files: Readonly<Record<string, string>>): readonly string[] {
-  const root = tempDir('tidy-');
+/** Writes the files and an empty invariants page into a new folder. */
+function writeTree(files: Readonly<Record<string, string>>): string {
+  const folder = tempDir('tidy-');
   for (const [path, text] of Object.entries({ 'docs/internals/invariants.md': '# none\n', ...files })) {
-    mkdirSync(dirname(join(root, path)), { recursive: true });
-    writeFileSync(join(root, path), text);
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text);
   }
-  return tidy(root).map((problem) => `${problem.file}:${problem.line} ${problem.reason}`);
+  return folder;
+}
+
+/** The violations in these files, as `file:line reason`. */
+function violations(files: Readonly<Record<string, string>>): readonly string[] {
+  return tidy(writeTree(files)).map((problem) => `${problem.file}:${problem.line} ${problem.reason}`);
 }
 
 /** The same for one file of the core. */
@@ -29,16 +36,6 @@ describe('purity of the core', () => {
     ['export const f = async () => 1;', 'async'],
     ['export async function f() { await 1; }', 'await'],
     ['export async function f(x: AsyncIterable<1>) { for await (const y of x) y; }', 'await'],
-    ['export type T = Promise<number>;', 'Promise'],
-    ['export const later = () => setTimeout(() => 1, 2);', 'setTimeout'],
-    ['export const soon = () => setImmediate(() => 1);', 'setImmediate'],
-    ['export const soon = () => queueMicrotask(() => 1);', 'queueMicrotask'],
-    ['export const now = () => Date.now();', 'Date'],
-    ['export const now = () => performance.now();', 'performance'],
-    ['export const chance = () => Math.random();', 'Math.random'],
-    ['export const pid = () => process.pid;', 'process'],
-    ["export const say = () => console.log('x');", 'console'],
-    ['export const all = () => globalThis;', 'globalThis'],
     ["export const load = () => import('./x.ts');", 'import()'],
     ['let count = 0;\nexport const next = () => ++count;', 'module-level let'],
     ['export const seen = new Map<string, number>();', 'module-level mutable state'],
@@ -60,17 +57,14 @@ describe('purity of the core', () => {
     'export const seen: ReadonlySet<string> = new Set();',
     'export const table = { a: 1 } as const;',
     'export const empty = new Uint8Array(0);',
-    'export interface Row { readonly process: string; readonly Date: number }',
-    'export const pid = (x: { process: number }) => x.process;',
     'export class A { static readonly size = 1; #count = 0; next() { return ++this.#count; } }',
-    "export const text = 'setTimeout Promise Date';",
   ])('accepts %s', (code) => {
     expect(inCore(code)).toEqual([]);
   });
 
   it('names the line', () => {
-    expect(inCore('\nexport const now = () => Date.now();')).toEqual([
-      'src/core/raft/log.ts:3 Date (no clock): not allowed in the pure core',
+    expect(inCore('\nexport const f = async () => 1;')).toEqual([
+      'src/core/raft/log.ts:3 async: not allowed in the pure core',
     ]);
   });
 
@@ -101,15 +95,15 @@ describe('layers', () => {
   });
 
   it('applies the rules of the innermost listed folder', () => {
-    const usesClock = `${header}export const now = () => Date.now();\n`;
+    const impure = `${header}export const now = async () => 1;\n`;
     const found = violations({
-      'src/storage/wal/a.ts': usesClock,
+      'src/storage/wal/a.ts': impure,
       'src/storage/format/b.ts': `${header}import { now } from '../wal/a.ts';\nexport const b = now;\n`,
-      'src/storage/format/nested/c.ts': usesClock,
+      'src/storage/format/nested/c.ts': impure,
     });
     expect(found).toEqual([
       'src/storage/format/b.ts:2 storage/format must not import from storage (src/storage/wal/a.ts)',
-      'src/storage/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
+      'src/storage/format/nested/c.ts:2 async: not allowed in the pure core',
     ]);
   });
 
@@ -172,17 +166,15 @@ describe('layers', () => {
     ]);
   });
 
-  it('rejects unknown folders, missing extensions and Node modules without the node: prefix', () => {
+  it('rejects unknown folders and missing extensions', () => {
     const found = violations({
       'src/attic/x.ts': value,
       'src/base/a.ts': value,
       'src/base/b.ts': `${header}import { x } from './a';\nexport const b = x;\n`,
-      'src/server/process/c.ts': `${header}import { join } from 'path';\nexport const c = join;\n`,
     });
     expect(found).toEqual([
       'src/attic/x.ts:1 folder is not in the table of scripts/tidy/layers.ts',
       'src/base/b.ts:2 imports ./a without its .ts extension',
-      'src/server/process/c.ts:2 Node modules are imported as node:path',
     ]);
   });
 
@@ -190,7 +182,7 @@ describe('layers', () => {
     const found = violations({
       'src/base/a.ts': `${header}import { b } from './b.ts';\nexport const a = b;\n`,
       'src/base/b.ts': `${header}import type { C } from './c.ts';\nexport const b = 1 as C;\n`,
-      'src/base/c.ts': `${header}import { a } from './a.ts';\nexport type C = typeof a;\n`,
+      'src/base/c.ts': `${header}export type C = typeof import('./a.ts').a;\n`,
     });
     expect(found).toEqual([
       'src/base/c.ts:2 import cycle: src/base/a.ts → src/base/b.ts → src/base/c.ts → src/base/a.ts',
@@ -271,8 +263,7 @@ describe('invariants', () => {
   });
 
   it('requires the invariants page', () => {
-    const root = tempDir('tidy-');
-    expect(tidy(root)).toEqual([{ file: 'docs/internals/invariants.md', line: 1, reason: 'is missing' }]);
+    expect(tidy(tempDir('tidy-'))).toEqual([{ file: 'docs/internals/invariants.md', line: 1, reason: 'is missing' }]);
   });
 });
 
@@ -293,4 +284,35 @@ test('a test must call something', () => {
     expect(check(code)).toEqual(['test/a.test.ts:1 test without a check']);
   }
   expect(check("test('a', () => expect(1).toBe(1));\ntest.each([() => {}])('b', check);")).toEqual([]);
+});
+
+describe('Biome', () => {
+  /** The places that the project's configuration rejects with one of these rules, as `file:line`. */
+  function rejected(rules, files) {
+    const cwd = writeTree(files);
+    cpSync(join(root, 'biome.json'), join(cwd, 'biome.json'));
+    const args = [biome, 'lint', '--reporter=json', '--max-diagnostics=none'];
+    const { diagnostics } = JSON.parse(spawnSync(process.execPath, args, { cwd, encoding: 'utf8' }).stdout);
+    return diagnostics
+      .filter(({ category, severity }) => severity === 'error' && rules.test(category))
+      .map(({ location }) => `${location.path.replaceAll('\\', '/')}:${location.start.line}`)
+      .sort();
+  }
+
+  it('bans clocks, timers, randomness and I/O in exactly the deterministic layers', () => {
+    const timers = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kind}()`, `clear${kind}()`]);
+    const calls = ['queueMicrotask()', 'Date.now()', 'performance.now()', 'Math.random()', 'fetch()', 'require()'];
+    const banned = [...timers, ...calls, 'crypto', 'process', 'console', 'globalThis', 'a as Promise<1>'];
+    const text = [...banned, 'a.process', "'Date'"].join(';\n');
+    const files = Object.fromEntries([...layers.keys()].map((folder) => [`src/${folder}/a.ts`, text]));
+    const pure = [...layers].filter(([, layer]) => layer.pure);
+    const expected = pure.flatMap(([folder]) => banned.map((_, index) => `src/${folder}/a.ts:${index + 1}`));
+    expect(rejected(/Restricted/, files)).toEqual(expected.sort());
+  });
+
+  it('requires the prefix node:', () => {
+    expect(rejected(/ImportProtocol/, { 'src/client/a.ts': "import { join } from 'path';" })).toEqual([
+      'src/client/a.ts:1',
+    ]);
+  });
 });
