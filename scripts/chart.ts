@@ -41,7 +41,7 @@ function main(): void {
   let helm = findHelm();
   if (helm === undefined) {
     process.stdout.write('building helm, once\n');
-    run('nice', ['go', 'install', 'helm.sh/helm/v3/cmd/helm@latest'], { ...process.env, GOBIN: tools });
+    run('nice', ['go', 'install', 'helm.sh/helm/v4/cmd/helm@latest'], { ...process.env, GOBIN: tools });
     helm = join(tools, 'helm');
   }
   writeFileSync(manifests, renderChart(helm));

@@ -22,20 +22,35 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the rolling upgrade builds the previous release
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@v6
+        with:
+          distribution: temurin
+          java-version: 25
+      - name: Install Maven
+        env:
+          VERSION: 3.10.3
+        run: |
+          folder="https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/$VERSION"
+          curl -fsSL "$folder/apache-maven-$VERSION-bin.tar.gz" | tar -xzC "$RUNNER_TEMP"
+          echo "$RUNNER_TEMP/apache-maven-$VERSION/bin" >>"$GITHUB_PATH"
+      - run: rustup default 1.100
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: .cache/etcd-*
           key: etcd-${{ hashFiles('scripts/etcd/program.ts') }}-${{ strategy.job-index }}

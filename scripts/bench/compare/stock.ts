@@ -15,7 +15,7 @@ import type { Sample } from './figures.ts';
 import type { FootprintLoad } from './footprint.ts';
 
 const tool = 'go.etcd.io/etcd/v3/tools/benchmark';
-const toolVersion = 'v3.7.3';
+const toolVersion = 'v3.7.5';
 const leasectl = fileURLToPath(new URL('../../../dist/bin/leasectl.js', import.meta.url));
 const timeoutMs = 300_000;
 /** The sessions' TTL of 10 s, plus the time that etcd needs to revoke them at 1,000 per second. */

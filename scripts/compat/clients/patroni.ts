@@ -28,7 +28,7 @@ import { Cluster } from '../cluster.ts';
 import { type Credentials, password } from '../credentials.ts';
 import { findUnprivilegedUser, postgresBin } from '../postgres.ts';
 
-const version = '4.1.5';
+const version = '5.0.0';
 
 export const patroni: Client = {
   name: 'patroni',

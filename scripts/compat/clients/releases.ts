@@ -13,9 +13,9 @@ export const releases: readonly Release[] = [
     version: '3.4.13',
     oldModule: 'go.etcd.io/etcd@v0.5.0-alpha.5.0.20200910180754-dd1b699fc489',
   },
-  { series: '3.5', version: '3.5.36' },
-  { series: '3.6', version: '3.6.17' },
-  { series: '3.7', version: '3.7.4' },
+  { series: '3.5', version: '3.5.37' },
+  { series: '3.6', version: '3.6.18' },
+  { series: '3.7', version: '3.7.5' },
 ];
 
 export const newestRelease = releases.at(-1) as Release;
