@@ -37,10 +37,10 @@ export function checkLeasedKeys(
   }
 }
 
-/** Checks that every acknowledged put exists. */
+/** Checks that every acknowledged put exists, with its value. */
 export async function checkPuts(client: Etcd3, puts: PutBatch, violations: ViolationSink): Promise<void> {
-  const stored = new Set(await client.getAll().prefix(puts.prefix).keys());
-  const lost = puts.acknowledged.filter((key) => !stored.has(key));
+  const stored = await client.getAll().prefix(puts.prefix).strings();
+  const lost = puts.acknowledged.filter((key) => stored[key] !== key);
   if (lost.length > 0) violations.push(`S1: ${lost.length} acknowledged puts are lost, the first is ${lost[0]}`);
 }
 

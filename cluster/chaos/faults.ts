@@ -8,6 +8,7 @@ import type { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
 import { type BlockedDirection, cutOff } from '../launcher/namespaces.ts';
 import { renewDirectly } from './direct-renewals.ts';
+import type { LeaderChanges } from './leader-changes.ts';
 import { whileIsolated, whileKilled, whilePaused, whileSlow } from './member-faults.ts';
 import { nowMs } from './now.ts';
 import { waitForLeader } from './roles.ts';
@@ -32,6 +33,8 @@ export type ChaosFault = (typeof chaosFaults)[number];
 
 /** Every member is started with this, so that its disk can be made slow. */
 export const slowDiskEnv = { FAULT_WAL_DELAY: '1' };
+/** The member whose disk is filled up. */
+export const smallDiskMember = 'n3';
 
 const stoppedMs = 5_000;
 /** etcd3 may take more than twice this long to send again, and no lease may expire in that time. */
@@ -47,37 +50,41 @@ export interface FaultContext {
   readonly puts: PutStream;
   readonly prng: Prng;
   readonly electionMs: number;
-  /** The member whose disk is small. */
-  readonly smallDiskMember: string | undefined;
-  /** Runs a step that may cause a leader change. The time until a put succeeds extends the allowed expiry delay. */
-  disrupt(step: () => Promise<unknown>): Promise<void>;
+  readonly changes: LeaderChanges;
 }
 
 /** Injects a fault and undoes it. Returns the affected member's name, or `all`, with any random parameters. */
 export async function injectFault(fault: ChaosFault, context: FaultContext): Promise<string> {
-  const { cluster, puts, prng, electionMs } = context;
+  const { cluster, puts, changes, prng, electionMs } = context;
   const { members } = cluster;
+  /** Runs a step that may cause a leader change. The time until a put succeeds extends the allowed expiry delay. */
+  const disrupt = async (step: () => Promise<unknown>): Promise<void> => {
+    const atMs = puts.mark();
+    await step();
+    const leaderlessMs = (await puts.afterMark()) - atMs;
+    changes.addFault(atMs, leaderlessMs, nowMs());
+  };
   const leader = await waitForLeader(members);
   switch (fault) {
     case 'kill':
-      await context.disrupt(() => killAndRestart(leader, puts));
+      await disrupt(() => killAndRestart(leader, puts));
       return leader.name;
     case 'power':
-      await context.disrupt(() => whileKilled(members, async () => {}, slowDiskEnv));
+      await disrupt(() => whileKilled(members, async () => {}, slowDiskEnv));
       return 'all';
     case 'stop':
-      await context.disrupt(() => whilePaused(leader, () => pause(stoppedMs)));
+      await disrupt(() => whilePaused(leader, () => pause(stoppedMs)));
       return leader.name;
     case 'cut':
     case 'drop':
-      await context.disrupt(() =>
+      await disrupt(() =>
         whileIsolated(cluster.initial, leader, fault === 'drop', () => renewThrough(leader, context, 6 * electionMs)),
       );
       return leader.name;
     case 'machine': {
       const member = prng.pick(members);
       const cut = prng.pick(cuts);
-      await context.disrupt(async () => {
+      await disrupt(async () => {
         const heal = cutOff(member.name, cut);
         await pause(cutOffMs);
         heal();
@@ -86,7 +93,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
     }
     case 'restart':
       for (const member of members) {
-        await context.disrupt(async () => {
+        await disrupt(async () => {
           await member.stop('SIGTERM');
           member.start(slowDiskEnv);
         });
@@ -95,7 +102,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
       return 'all';
     case 'replace': {
       const dead = prng.pick(members);
-      await context.disrupt(async () => {
+      await disrupt(async () => {
         await dead.stop('SIGKILL');
         // Keep the directory itself, which may be a mount point.
         for (const name of readdirSync(dead.dataDir)) rmSync(join(dead.dataDir, name), { recursive: true });
@@ -109,7 +116,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
         () => prng.between(20, 100),
         async () => {
           await pause(2_000);
-          await context.disrupt(async () => killAndRestart(await waitForLeader(members), puts));
+          await disrupt(async () => killAndRestart(await waitForLeader(members), puts));
           await waitUntilAllReady(members, readyTimeoutMs);
           await pause(2_000);
         },
@@ -118,13 +125,13 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
     case 'slow-disk': {
       const member = prng.pick(members);
       const mode = prng.chance(0.3) ? 'fail' : String(prng.between(100, 1_000));
-      await context.disrupt(() => slowDisk(member, mode));
+      await disrupt(() => slowDisk(member, mode));
       return `${member.name}, whose syncs ${mode === 'fail' ? mode : `take ${mode} ms longer`}`;
     }
     case 'full-disk': {
-      const member = members.find(({ name }) => name === context.smallDiskMember);
+      const member = members.find(({ name }) => name === smallDiskMember);
       if (member === undefined) throw new Error('no member has a small disk');
-      await context.disrupt(() => fillDisk(member));
+      await disrupt(() => fillDisk(member));
       return member.name;
     }
   }

@@ -10,9 +10,9 @@ import { checkNamespaceSupport, runWithNamespaces, usesNamespaces } from '../lau
 import { type ChaosFault, chaosFaults } from './faults.ts';
 import { describeNotRun } from './page.ts';
 import { renderReport } from './report.ts';
-import { type ChaosOptions, type ChaosReport, runChaos } from './run.ts';
+import { type ChaosOptions, type ChaosReport, runChaos } from './scenario.ts';
 import { describeTrend } from './soak/growth.ts';
-import { runSoak } from './soak/run.ts';
+import { runSoak } from './soak/scenario.ts';
 
 const help = `Usage: npm run chaos -- [flags]
 
@@ -77,12 +77,10 @@ const repeat = `npm run chaos -- ${[...repeatedFlags, `--seed=${seedText}`].join
 const options: Omit<ChaosOptions, 'faults' | 'duration'> = {
   seed,
   log,
-  renewedLeases: leases,
-  expiringLeases: leases,
+  leases,
   renewedTtlSeconds: commandLine.count('ttl', 15),
   heartbeatMs: commandLine.count('heartbeat-interval', 100),
   electionMs: commandLine.count('election-timeout', 1000),
-  expiringTtlSecondsMin: 5,
   expiringTtlSecondsMax: 60,
 };
 

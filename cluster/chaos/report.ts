@@ -3,7 +3,7 @@
 import { median, quantile } from '../../src/base/quantile.ts';
 import { Chart, escapeHtml, formatDuration, linearAxis, logarithmicAxis } from './chart.ts';
 import { describeNotRun, renderPage } from './page.ts';
-import type { ChaosReport } from './run.ts';
+import type { ChaosReport } from './scenario.ts';
 import { formatClock, type Timeline } from './timeline.ts';
 
 /** `repeat` is the command that reproduces the run. */

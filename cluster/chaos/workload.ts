@@ -2,6 +2,7 @@
  * Clients for a chaos run, with npm's unmodified etcd3: leases kept alive, leases without renewal, and a stream of
  * puts. All times are from this host's monotonic clock, read before sending.
  */
+import { EventEmitter } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Etcd3, type IOptions, type Lease } from 'etcd3';
 import { nowMs } from './now.ts';
@@ -129,15 +130,14 @@ export interface PutBatch {
   readonly acknowledged: readonly string[];
 }
 
-/** Puts unique keys from several concurrent workers. */
-export class PutStream implements PutBatch {
+/** Puts unique keys from several concurrent workers. Each key is also its value. */
+export class PutStream extends EventEmitter<{ acknowledged: [atMs: number, latencyMs: number] }> {
   readonly prefix = 'put/';
   /** The acknowledged keys that `nextBatch` has not returned yet. */
   acknowledged: string[] = [];
   /** The total number of acknowledged puts. */
   count = 0;
   unknown = 0;
-  readonly #onAcknowledged: (atMs: number, latencyMs: number) => void;
   #batch = 0;
   /** The batch number of each worker's current put. */
   readonly #inFlightBatches: number[] = [];
@@ -147,10 +147,6 @@ export class PutStream implements PutBatch {
   #afterMark: number | undefined;
   #running = true;
   #workers: Promise<void>[] = [];
-
-  constructor(onAcknowledged: (atMs: number, latencyMs: number) => void = () => undefined) {
-    this.#onAcknowledged = onAcknowledged;
-  }
 
   /** Starts a new batch, and returns the previous one once none of its puts is in flight. */
   async nextBatch(): Promise<PutBatch> {
@@ -205,12 +201,12 @@ export class PutStream implements PutBatch {
       const key = `${this.prefix}${this.#batch}/${worker}/${n}`;
       const sentMs = nowMs();
       try {
-        await client.put(key).value('y');
+        await client.put(key).value(key);
         this.acknowledged.push(key);
         this.count++;
         this.#longestMs = Math.max(this.#longestMs, nowMs() - this.#lastMs);
         this.#lastMs = nowMs();
-        this.#onAcknowledged(this.#lastMs, this.#lastMs - sentMs);
+        this.emit('acknowledged', this.#lastMs, this.#lastMs - sentMs);
         if (sentMs > this.#markMs) this.#afterMark ??= nowMs();
         if (intervalMs > 0) await pause(intervalMs);
       } catch {
@@ -222,24 +218,25 @@ export class PutStream implements PutBatch {
   }
 }
 
-type ReadListener = (keys: ReadonlySet<string>, sentMs: number, receivedMs: number, term: number) => void;
+type Read = [keys: ReadonlySet<string>, sentMs: number, receivedMs: number, term: number];
 
 /**
  * Polls all keys under a prefix with linearizable reads. A missing key was deleted before the response arrived, and a
  * returned key was not yet deleted when the request was sent.
  */
-export class KeyPoller {
+export class KeyPoller extends EventEmitter<{ read: Read }> {
   readonly #client: Etcd3;
   readonly #prefix: string;
-  readonly #onRead: ReadListener;
   #running = true;
-  readonly #loop: Promise<void>;
-  reads = 0;
+  #loop: Promise<void> = Promise.resolve();
 
-  constructor(client: Etcd3, prefix: string, onRead: ReadListener) {
+  constructor(client: Etcd3, prefix: string) {
+    super();
     this.#client = client;
     this.#prefix = prefix;
-    this.#onRead = onRead;
+  }
+
+  start(): void {
     this.#loop = this.#run();
   }
 
@@ -253,8 +250,7 @@ export class KeyPoller {
       const sentMs = nowMs();
       try {
         const { kvs, header } = await this.#client.getAll().prefix(this.#prefix).exec();
-        this.reads++;
-        this.#onRead(new Set(kvs.map(({ key }) => key.toString())), sentMs, nowMs(), Number(header.raft_term));
+        this.emit('read', new Set(kvs.map(({ key }) => key.toString())), sentMs, nowMs(), Number(header.raft_term));
       } catch {
         // A failed read proves nothing; the next one follows.
       }
@@ -263,6 +259,9 @@ export class KeyPoller {
   }
 }
 
+/** What etcd3 applies to each call at one endpoint; by default a circuit breaker. */
+export type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
+
 /** Creates a client that quickly fails over from an unresponsive member. */
 export function createEtcd3Client(endpoints: readonly string[], options: Partial<IOptions> = {}): Etcd3 {
   return new Etcd3({
@@ -270,6 +269,8 @@ export function createEtcd3Client(endpoints: readonly string[], options: Partial
     dialTimeout: 2_000,
     defaultCallOptions: ({ isStream }) => (isStream ? {} : { deadline: Date.now() + 8_000 }),
     ...options,
+    // A batch of puts is read at once, and can exceed the default of 4 MiB.
+    grpcOptions: { 'grpc.max_receive_message_length': -1, ...options.grpcOptions },
   });
 }
 

@@ -1,7 +1,7 @@
 /** `npm run damage`: tests scrubbing and self-repair with real members on this machine. */
 import { CommandLine } from '../../command-line.ts';
 import { runLargeRepair } from './large.ts';
-import { runDamage } from './rounds.ts';
+import { runDamage } from './scenario.ts';
 
 const help = `Usage: npm run damage -- [flags]
 
@@ -33,7 +33,8 @@ async function main(): Promise<void> {
     `${report.damagedFiles} files damaged, ${report.repairs} repairs, ${report.interruptedRepairs} kills during a repair`,
   );
   log(`${report.tableCrashes} of ${report.damagedTables} damaged tables ended a member, which then recovered`);
-  log(`every member has all ${report.acknowledged} acknowledged writes`);
+  if (report.violations.length > 0) throw new Error(report.violations.join('\n'));
+  log(`every member has all ${report.putsAcknowledged} acknowledged writes`);
 }
 
 try {

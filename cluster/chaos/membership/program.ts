@@ -2,7 +2,7 @@
 import { median, quantile } from '../../../src/base/quantile.ts';
 import { CommandLine } from '../../command-line.ts';
 import { type Step, steps } from './actions.ts';
-import { runChanges } from './run.ts';
+import { runChanges } from './scenario.ts';
 
 const help = `Usage: npm run members -- [flags]
 

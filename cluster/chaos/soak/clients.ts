@@ -1,13 +1,11 @@
 /** The clients of a soak run. They use TLS and a password, and report each failed request. */
-import type { Etcd3, IOptions } from 'etcd3';
+import type { Etcd3 } from 'etcd3';
 import { callApi } from '../../launcher/http.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
 import { nowMs } from '../now.ts';
-import { createEtcd3Client } from '../workload.ts';
+import { createEtcd3Client, type HostPolicy } from '../workload.ts';
 
 export type ErrorListener = (endpoint: string, durationMs: number, error: unknown) => void;
-
-type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
 
 /** How long an endpoint is avoided after it has refused a connection. */
 const skipMs = 1_000;

@@ -3,7 +3,7 @@ import { findMemberId, retryChange } from '../../launcher/dynamic-cluster.ts';
 import { callApi } from '../../launcher/http.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
 import { untilScrubbed } from '../damage/observe.ts';
-import { damageRandomFile, isTable } from '../damage/rounds.ts';
+import { damageRandomFile, isTable } from '../damage/scenario.ts';
 import { type ActionContext, actions, waitUntilServing } from '../membership/actions.ts';
 
 export interface OperationContext extends ActionContext {

@@ -3,7 +3,7 @@
  * @module-tag slow
  */
 import { expect, test } from 'vitest';
-import { runChanges } from '../../../cluster/chaos/membership/run.ts';
+import { runChanges } from '../../../cluster/chaos/membership/scenario.ts';
 
 const seed = BigInt(process.env['SEED'] ?? 20261224);
 

@@ -7,7 +7,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { readGeneration, waitFor } from '../../../cluster/chaos/damage/observe.ts';
-import { runDamage } from '../../../cluster/chaos/damage/rounds.ts';
+import { runDamage } from '../../../cluster/chaos/damage/scenario.ts';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { fetchPage, metric } from '../../../cluster/launcher/member-process.ts';
 
@@ -31,6 +31,7 @@ const untilLogged = (member, text) => waitFor(member, text, () => member.logTail
 
 test('no acknowledged write is lost to random damage, or to a kill during a repair', options, async () => {
   const report = await runDamage({ rounds: 2, kills: 1, seed: 1n, log: () => undefined });
+  expect(report.violations).toEqual([]);
   expect(report.repairs).toBeGreaterThan(0);
 });
 

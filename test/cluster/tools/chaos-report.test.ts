@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { renderReport } from '../../../cluster/chaos/report.ts';
-import type { ChaosReport } from '../../../cluster/chaos/run.ts';
+import type { ChaosReport } from '../../../cluster/chaos/scenario.ts';
 import { type Timeline, TimeSeries } from '../../../cluster/chaos/timeline.ts';
 
 const steps = new TimeSeries();

@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { type ChaosReport, runChaos } from '../../../cluster/chaos/run.ts';
+import { type ChaosReport, runChaos } from '../../../cluster/chaos/scenario.ts';
 
 const seed = BigInt(process.env['SEED'] ?? 20261122);
 const logDirectory = fileURLToPath(new URL('../../../.cache/chaos/test', import.meta.url));
@@ -18,10 +18,8 @@ test('killing and partitioning the leader loses no acknowledged write, and no le
     faults: ['kill', 'drop'],
     duration: { rounds: 1 },
     seed,
-    renewedLeases: 100,
-    expiringLeases: 100,
+    leases: 100,
     renewedTtlSeconds: 15,
-    expiringTtlSecondsMin: 5,
     expiringTtlSecondsMax: 12,
     log: () => undefined,
     logDirectory,

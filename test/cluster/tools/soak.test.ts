@@ -3,7 +3,7 @@
  * @module-tag extended
  */
 import { expect, test } from 'vitest';
-import { runSoak } from '../../../cluster/chaos/soak/run.ts';
+import { runSoak } from '../../../cluster/chaos/soak/scenario.ts';
 
 test('one round of operations with TLS and authentication causes only explained errors', {
   tags: ['linux'],

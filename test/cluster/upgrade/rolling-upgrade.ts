@@ -61,7 +61,8 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     await renewed.start(load, options.renewedLeases, 10);
     const abandoned = new ExpiringLeases(load, options.abandonedLeases, () => 5);
     await abandoned.start();
-    const reads = new KeyPoller(load, 'leased/', (keys, sentMs, receivedMs) => {
+    const reads = new KeyPoller(load, 'leased/');
+    reads.on('read', (keys, sentMs, receivedMs) => {
       for (const key of renewed.keys) {
         if (!keys.has(key)) violations.push(`${key} is gone, though its lease is kept alive`);
       }
@@ -72,6 +73,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
         if (early > 0) violations.push(`${lease.key} ended ${early.toFixed(0)} ms early`);
       }
     });
+    reads.start();
     await locks.start();
     const puts = new PutStream();
     puts.start(load, 4);
