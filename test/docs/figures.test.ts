@@ -8,11 +8,11 @@ import { root } from '../../scripts/steps.ts';
 function rowsOf(page: string, heading: string) {
   const sections = readFileSync(join(root, page), 'utf8').split('\n## ');
   const section = sections.find((text) => text.startsWith(`${heading}\n`));
-  return section.match(/^\|.*/gm).map((row) => row.split('|').slice(1, 6).join('|'));
+  return section.match(/^\|.*/gm).map((row) => row.split('|').slice(1, 4).join('|'));
 }
 
-test("the README's figures for locks are those of the performance page", () => {
+test("the README's figures for leases are those of the performance page", () => {
   const rows = rowsOf('README.md', 'Performance');
-  expect(rows).toHaveLength(4);
-  expect(rowsOf('docs/PERFORMANCE.md', 'Locks from Node.js')).toEqual(expect.arrayContaining(rows));
+  expect(rows).toHaveLength(5);
+  expect(rowsOf('docs/PERFORMANCE.md', 'Beside etcd')).toEqual(expect.arrayContaining(rows));
 });
