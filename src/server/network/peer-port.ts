@@ -1,7 +1,10 @@
 /**
- * The member's peer port. It opens first, so that members with empty data directories can query each other. Raft
- * traffic starts only once this boot is recorded on disk, so that peers can detect a restart from an old copy of the
- * data (see `KnownBoots`).
+ * The member's peer port: connects `Peers`, the transport, to the rest of the member. It has two phases.
+ *
+ * 1. It opens before the data is loaded, so that members with empty data directories can query each other. Its
+ *    callbacks have no member to ask yet, and return defaults.
+ * 2. `start` provides the loaded data (`booted`) and the running member (`host`), and begins Raft traffic. By then this
+ *    boot is recorded on disk, so that peers can detect a restart from an old copy of the data (see `KnownBoots`).
  */
 import { baseDataFormat } from '../../base/data-format.ts';
 import type { Inquiry, Report } from '../../core/node/enrollment/inquiry.ts';
@@ -96,6 +99,9 @@ export async function openPeerPort(
   let names: MemberNames = new Map();
   let host: PeerPortHost | undefined;
   const enqueue = (input: Input): void => host?.enqueue(input);
+  /**
+   * The addresses in the cluster file, and the latest member list. If either changes, the addresses are derived again.
+   */
   let listed = config.clusterFile?.peerUrls ?? new Map<string, string>();
   let known: Membership['members'] = [];
   const addressesOf = (members: Membership['members']): readonly PeerAddress[] => {
@@ -150,7 +156,8 @@ export async function openPeerPort(
         const { who, member, address, reason, text, fatal } = rejection;
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
         if (fatal) onDataRejected(config, rejection, booted, host);
-        // With a cluster file, addresses change owners whenever a member moves or is replaced.
+        // With a cluster file, another member at the dialed address is no cause for a warning. Addresses change owners
+        // whenever a member moves or is replaced.
         else if (reason === 'notReady' || (reason === 'wrongTarget' && config.clusterFile)) log.debug(text, fields);
         else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
       },
@@ -192,8 +199,9 @@ export async function openPeerPort(
 }
 
 /**
- * Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns
- * the directory.
+ * A peer has said that this member was removed, or runs on outdated data. Marks the data as unusable, and stops the
+ * member, even if the mark cannot be written. Where file locks do not work, another process may have taken the
+ * directory over, and be the reason why this one is outdated. The data is then that process's, and is not marked.
  */
 function onDataRejected(
   { dataDir, clusterFile }: MemberConfig,
@@ -203,6 +211,7 @@ function onDataRejected(
 ): void {
   const isRemoved = rejection.reason === 'removed';
   const text = withoutAdvice(rejection.text);
+  /** Stays undefined if `disownMember` throws. */
   let isTakenOver: boolean | undefined;
   try {
     isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
@@ -210,7 +219,7 @@ function onDataRejected(
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
     else if (isRemoved) host?.onRemoved(text);
-    // Without the mark, the member would only start again from the same data.
+    // The member enrolls again, but only if the mark was written. Otherwise it would restart from the same data.
     else if (clusterFile !== undefined && isTakenOver === false) host?.onOutdated();
     else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));
   }
