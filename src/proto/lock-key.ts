@@ -74,6 +74,6 @@ export function isInQueue(nameLength: number, key: string, lease: bigint, isRewr
  * Whether a key with `mode` holds the lock if `count` older keys hold it, with `holders` as their mode, and no other
  * key is older.
  */
-export function isAdmitted(mode: LockMode, holders: LockMode, count: number): boolean {
+export function joinsHolders(mode: LockMode, holders: LockMode, count: number): boolean {
   return count < mode.capacity && mode.capacity === holders.capacity;
 }

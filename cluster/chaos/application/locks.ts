@@ -2,7 +2,7 @@
 import type { DeleteEvent, KeyValue } from '../../../src/client/client.ts';
 import { decodeIdentity, type Identity } from '../../../src/client/listing/identity.ts';
 import { jobKeyPrefix } from '../../../src/proto/coordination-key.ts';
-import { isAdmitted, type LockMode, parseLockKey } from '../../../src/proto/lock-key.ts';
+import { joinsHolders, type LockMode, parseLockKey } from '../../../src/proto/lock-key.ts';
 import { Activity } from './activity.ts';
 import { type Subject, subjectOf } from './kinds.ts';
 
@@ -191,7 +191,7 @@ export class LockTracker {
     const [first] = lock.requests;
     for (const request of lock.requests) {
       if (request.heldSinceMs !== undefined) continue;
-      if (!isAdmitted(request.mode, first?.mode ?? request.mode, lock.holderCount)) return;
+      if (!joinsHolders(request.mode, first?.mode ?? request.mode, lock.holderCount)) return;
       if (lock.holderCount++ === 0) lock.changedMs = atMs;
       this.#activity.begin(atMs);
       request.heldSinceMs = atMs;

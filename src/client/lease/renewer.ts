@@ -1,8 +1,14 @@
 /**
- * Keeps all leases of a client alive, using one stream and one timer. Each lease is renewed every third of its TTL, and
- * renewals due at about the same time are batched. After a broken stream, missed renewals are spread out, urgent ones
- * first. If a lease's safe deadline passes or a member reports it missing, its listeners are notified and it is never
- * renewed again.
+ * Keeps all leases of a client alive, using one stream and one timer. Each lease (`TrackedLease`) is renewed every
+ * third of its TTL, and goes through these states:
+ *
+ * 1. It waits in `#times` until its renewal is due (`#tick`).
+ * 2. It waits in `#ready` until the stream has room. `#flush` sends the ready renewals together, in a numbered batch.
+ * 3. Its renewal is in flight. The response extends its safe deadline, counted from when the batch was sent.
+ *
+ * If the stream breaks, the renewals in flight return to `#ready`. A lease is *confirmed* once a member has
+ * acknowledged its grant or a renewal. It is *lost* if its safe deadline passes or a member reports it missing. Its
+ * listeners are then notified, and it is never renewed again.
  */
 
 import { onAbort } from '../abort.ts';
@@ -12,7 +18,7 @@ import type { LeaseError } from '../errors.ts';
 import type { HeldKey, KeyDeletion } from '../watch/deletion.ts';
 import { ReadyQueue } from './ready-queue.ts';
 import { RenewalStream, type RenewalStreamListener } from './renewal-stream.ts';
-import { Schedule } from './schedule.ts';
+import { RenewalTimes } from './renewal-times.ts';
 import { ShortestTtl } from './shortest-ttl.ts';
 import { catchUpMs, firstDueMs, nextDueMs, periodMs } from './timing.ts';
 import {
@@ -32,7 +38,10 @@ export interface TrackOptions {
   readonly timeoutMs: number;
 }
 
-/** Connects a `Renewer` to that of another thread, which renews the same leases (`maxBlocked`). */
+/**
+ * With the client option `maxBlocked`, a worker thread renews the same leases with a `Renewer` of its own
+ * (thread/owner.ts). Each of the two knows the other thread through this interface.
+ */
 export interface RenewalPartner {
   /** Applies what the other thread has reported. Called before a deadline is checked, and so before each renewal. */
   receive(): void;
@@ -51,14 +60,15 @@ export class Renewer {
   readonly #context: ClientContext;
   readonly #stream: RenewalStream;
   readonly #leases = new Map<bigint, TrackedLease>();
-  readonly #schedule: Schedule;
+  readonly #times: RenewalTimes;
   /** Renewals that are due but not yet sent. */
   readonly #ready: ReadyQueue;
   readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
   #flushScheduled = false;
-  /** Wall clock minus monotonic clock. Small gains are not recorded, so that they add up to a detectable jump. */
+  /** The wall clock minus the monotonic clock, as `#checkWallClock` last recorded it. */
   #wallAheadMs: number;
+  /** When the last lease was removed, in monotonic ms. */
   #idleSinceMs = 0;
   /** The timer last fired late, and its work was postponed. */
   #postponed = false;
@@ -68,7 +78,7 @@ export class Renewer {
   constructor(context: ClientContext) {
     this.#context = context;
     this.#stream = new RenewalStream(context, this.#createStreamListener());
-    this.#schedule = new Schedule(context.clock);
+    this.#times = new RenewalTimes(context.clock);
     this.#ready = new ReadyQueue(context.clock);
     this.#timer = new WakeTimer(context.clock, (lateMs) => this.#tick(lateMs));
     const { monotonicMs, wallMs } = readClocks(context.clock);
@@ -111,11 +121,13 @@ export class Renewer {
       this.#extend(lease, confirmation.sent, confirmation.ttlMs);
       this.partner?.onConfirmed?.(lease, confirmation.sent, confirmation.ttlMs);
     } else if (existing === undefined) {
+      // Only a response can show whether the lease exists, and what its TTL is.
       this.#enqueue(lease);
     } else {
+      // The lease may still be waiting for its first response. This listener gets its whole timeout for that too.
       lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
     }
-    if (lease.deadlineSlot === undefined) this.#schedule.scheduleDeadlineCheck(lease);
+    if (lease.deadlineSlot === undefined) this.#times.scheduleDeadlineCheck(lease);
     this.#scheduleTimer();
     return lease;
   }
@@ -149,7 +161,7 @@ export class Renewer {
     this.#enqueue(lease);
   }
 
-  /** Counts a renewal that a member has acknowledged to the partner. */
+  /** Extends the safe deadline by a renewal of the other thread (see `RenewalPartner`). */
   confirm(lease: TrackedLease, sent: Instant, ttlMs: number): void {
     if (!lease.removed) this.#extend(lease, sent, ttlMs);
   }
@@ -162,7 +174,7 @@ export class Renewer {
   #createStreamListener(): RenewalStreamListener {
     return {
       onOpen: () => {
-        spreadMissedRenewals(this.#ready, this.#schedule, this.#context.clock);
+        spreadMissedRenewals(this.#ready, this.#times, this.#context.clock);
         this.#flush();
         this.#scheduleTimer();
       },
@@ -178,8 +190,10 @@ export class Renewer {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#lastError = undefined;
+    // If another renewal was requested while this one was in flight, it can be sent now.
     if (lease.awaitedBatch > batch.number) this.#enqueue(lease);
     else lease.awaitedBatch = 0;
+    // A batch from before this lease was tracked has renewed an earlier lease with the same ID.
     if (batch.number < lease.firstBatch) return;
     if (ttlMs <= 0) {
       this.#markLost(lease, this.#notFoundReason(lease));
@@ -201,7 +215,7 @@ export class Renewer {
     for (const id of unanswered) {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
-      this.#schedule.cancelRenewal(lease);
+      this.#times.cancelRenewal(lease);
       this.#ready.add(lease);
     }
     // If access is denied, leases that still await their first response will never get one.
@@ -246,9 +260,10 @@ export class Renewer {
   #extend(lease: TrackedLease, sent: Instant, ttlMs: number): void {
     const previousTtlMs = lease.ttlMs;
     lease.extend(sent, ttlMs);
+    // Usually the TTL is unchanged, and the scheduled times still apply. A first or new TTL needs new ones.
     if (previousTtlMs === ttlMs) return;
     this.#shortestTtl.change(previousTtlMs, ttlMs);
-    this.#schedule.scheduleDeadlineCheck(lease);
+    this.#times.scheduleDeadlineCheck(lease);
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
     else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
     this.#scheduleTimer();
@@ -257,7 +272,7 @@ export class Renewer {
   /** Schedules the next renewal. Later ones follow at whole periods from `dueMs`. */
   #renewAt(lease: TrackedLease, dueMs: number): void {
     lease.dueMs = dueMs;
-    this.#schedule.renewAt(lease, dueMs);
+    this.#times.renewAt(lease, dueMs);
   }
 
   #onRenewalDue(lease: TrackedLease, nowMs: number): void {
@@ -270,7 +285,7 @@ export class Renewer {
     this.partner?.receive();
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#context.clock);
     this.#checkWallClock(wallMs - nowMs);
-    this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
+    this.#times.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     const postpone = lateMs > pauseThresholdMs && !this.#postponed;
     this.#postponed = postpone;
     if (postpone) {
@@ -284,7 +299,7 @@ export class Renewer {
     if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs) {
       this.#stream.fail('the member stopped responding');
     }
-    this.#schedule.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
+    this.#times.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
     this.#flush();
     if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();
     this.#scheduleTimer();
@@ -296,10 +311,11 @@ export class Renewer {
    */
   #checkWallClock(aheadMs: number): void {
     const jumpedMs = aheadMs - this.#wallAheadMs;
+    // A small gain is not recorded, so that several add up to a jump.
     if (jumpedMs > 0 && jumpedMs <= clockJumpThresholdMs) return;
     this.#wallAheadMs = aheadMs;
     if (jumpedMs <= 0) return;
-    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#schedule.scheduleDeadlineCheck(lease);
+    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#times.scheduleDeadlineCheck(lease);
   }
 
   /** Sets the timer for the next renewal, deadline or timeout. */
@@ -309,7 +325,7 @@ export class Renewer {
       if (this.#stream.started) this.#timer.schedule(this.#idleSinceMs + idleTimeoutMs);
       return;
     }
-    const nextMs = Math.min(this.#schedule.nextMs(), this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY);
+    const nextMs = Math.min(this.#times.nextMs(), this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY);
     const nowMs = this.#context.clock.monotonicMs();
     this.#timer.schedule(Math.min(nextMs, nowMs + clockCheckIntervalMs));
   }
@@ -335,7 +351,7 @@ export class Renewer {
     this.partner?.onRemoved?.(lease);
     if (this.#leases.get(lease.id) === lease) this.#leases.delete(lease.id);
     this.#ready.delete(lease);
-    this.#schedule.remove(lease);
+    this.#times.remove(lease);
     this.#shortestTtl.change(lease.ttlMs, 0);
     if (this.#leases.size > 0 || this.#closed) return;
     this.#idleSinceMs = this.#context.clock.monotonicMs();
@@ -366,11 +382,11 @@ const unansweredPeriodsMax = 0.75;
 const idleTimeoutMs = 1_000;
 
 /**
- * Spreads missed renewals over time after a new stream opens. Leases that are urgent, that a caller waits for, or that
- * have had no response yet stay in `ready`. So does the lease nearest to its deadline, whose renewal shows whether the
- * member responds.
+ * After an outage, most renewals are overdue, and sending them all at once would flood the new member. So when a stream
+ * opens, this moves them from `ready` to later times. Leases that are urgent, that a caller waits for, or that are not
+ * confirmed stay in `ready`. So does the most urgent of the others, whose renewal shows whether the member responds.
  */
-function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
+function spreadMissedRenewals(ready: ReadyQueue, times: RenewalTimes, clock: Clock): void {
   const nowMs = clock.monotonicMs();
   let mostUrgent: TrackedLease | undefined;
   let leastRemainingMs = Number.POSITIVE_INFINITY;
@@ -384,9 +400,9 @@ function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Cloc
     }
     if (atMs <= nowMs) continue;
     ready.delete(lease);
-    schedule.renewAt(lease, atMs);
+    times.renewAt(lease, atMs);
   }
   if (mostUrgent === undefined) return;
-  schedule.cancelRenewal(mostUrgent);
+  times.cancelRenewal(mostUrgent);
   ready.add(mostUrgent);
 }

@@ -62,7 +62,7 @@ export class TrackedLease {
   #safeMs = 0;
   /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
   dueMs = 0;
-  /** The rounded times under which `Schedule` holds the next renewal and deadline check; undefined if none. */
+  /** The rounded times under which `RenewalTimes` holds the next renewal and deadline check; undefined if none. */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
   /**

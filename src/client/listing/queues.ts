@@ -3,7 +3,7 @@
  * only after the last key under `NAME/`. `a/b` is therefore reported before `a`.
  */
 
-import { isAdmitted, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
+import { joinsHolders, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
 import { decodeIdentity } from './identity.ts';
 import { decodeUtf8 } from './text.ts';
 
@@ -125,7 +125,7 @@ function toQueue({ length, requests, oldestOther }: OpenName): LockQueue | undef
   const holders: LockParticipant[] = [];
   const waiters: LockParticipant[] = [];
   for (const { mode, participant } of requests) {
-    const holds = waiters.length === 0 && isAdmitted(mode, first.mode, holders.length);
+    const holds = waiters.length === 0 && joinsHolders(mode, first.mode, holders.length);
     (holds ? holders : waiters).push(participant);
   }
   const { key, host, label, token } = first.participant;

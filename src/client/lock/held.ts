@@ -1,7 +1,14 @@
 /**
- * An acquired lock or term. It is held until it is released, its session's lease is lost, or its key is deleted. Every
- * query compares elapsed time with the lease's TTL instead of relying on a timer, so the result is correct immediately
- * after a process pause.
+ * An acquired lock, from its acquisition until its key is deleted. It ends in one of four ways, and `#end` aborts its
+ * signal in each:
+ *
+ * - The holder *releases* it, which deletes the key.
+ * - It is *lost* with its session's lease, as the session's signal reports.
+ * - It is lost because someone else deletes its key, as a watch on the key reports.
+ * - It is lost because it was held for longer than the option `maxHold`. The client then releases it for the holder.
+ *
+ * After a pause of the process, timers fire late, and the holder could act on a lock that has passed on. So whatever
+ * tells the holder about the lock first reads the clocks (`checkForLoss`).
  */
 
 import { checkOnRead, onAbort, unlessAborted } from '../abort.ts';
@@ -22,14 +29,15 @@ import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
 
 interface HoldOptions {
-  /** The time before the key is watched; none by default. */
+  /** How long after the acquisition the watch on the key begins; at once by default. */
   readonly watchDelayMs?: number;
-  /** The value of the key. Undefined in an election, where the value is the application's. */
+  /** Describes the holder, and is stored in the key. Undefined in an election, whose value is the application's. */
   readonly identity?: Identity;
   /** Identifies the lock on the diagnostics channels. Undefined in an election. */
   readonly lock?: LockMessage;
 }
 
+/** The running limit of `maxHold`. */
 interface MaxHold {
   readonly ms: number;
   readonly start: Instant;
@@ -53,33 +61,43 @@ export class Held implements AsyncDisposable {
   protected readonly parts: QueueParts;
   /** @internal The lock's key in its queue. */
   readonly acquired: AcquiredKey;
-  /** Why it is no longer held. The error of a release is created only if someone asks for it. */
-  #ended: LeaseError | 'released' | undefined;
+  readonly #identity: Identity | undefined;
+  readonly #lock: LockMessage | undefined;
+  /** Only for the diagnostics channel `hold`, and undefined if that had no subscriber. */
+  readonly #acquiredAt: Instant | undefined;
+
+  // How the lock has ended.
+  /** Undefined while the lock is held. `#endError` turns `'released'` into an error only when one is needed. */
+  #endReason: LeaseError | 'released' | undefined;
+  /** Like `#endReason`, but stays undefined after a release. */
   #loss: LeaseError | undefined;
   /** The client was closed while the lock was held. */
   #wasHeldAtClose = false;
+  #endCountsAsLoss = false;
+  #deletionCause: DeletionCause | undefined;
+  /** Controls `signal`. Created on first use. */
   #abort: AbortController | undefined;
+
+  // What reports a loss.
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
   #watchTimer: Timer | undefined;
   #watch: Subscription | undefined;
-  /** Ends the watch that the thread of `maxBlocked` has on the key. */
+  /** With the client option `maxBlocked`, a worker thread watches the key too (lease/thread). This ends its watch. */
   readonly #stopThreadWatch: (() => void) | undefined;
-  readonly #identity: Identity | undefined;
-  readonly #lock: LockMessage | undefined;
-  /** Undefined if the channel for holds had no subscriber. */
-  readonly #acquiredAt: Instant | undefined;
+
+  // The option `maxHold`.
   #maxHold: MaxHold | undefined;
-  /** Aborts when the maximum hold time is exceeded. */
+  /** Aborts when `maxHold` is exceeded, which ends the wait for the callback. */
   #exceeded: AbortController | undefined;
-  /** The value with which the key is deleted after its maximum hold time. */
+  /** Set if the lock was lost by exceeding `maxHold`. See `#lostValue`. */
   #exceededValue: Uint8Array | undefined;
-  /** The holder has stopped its work because the lease was about to time out. */
-  #isGivenUp = false;
-  #released: Promise<void> | undefined;
+
+  // The release.
+  /** What `release` has returned, and returns again unless `#releaseFailed` is set. */
+  #releaseResult: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
-  #deletionCause: DeletionCause | undefined;
 
   /** @internal Use `client.lock`. */
   constructor(parts: QueueParts, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
@@ -91,12 +109,13 @@ export class Held implements AsyncDisposable {
     this.#lock = lock;
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(parts.context.clock);
     const { session } = acquired.handle;
+    // If the lease is already lost, this ends the lock at once, and no watch is needed.
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
-    if (this.#ended === undefined) {
+    if (this.#endReason === undefined) {
       this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
     }
     if (watchDelayMs === undefined) this.#watchKey();
-    else if (this.#ended === undefined) {
+    else if (this.#endReason === undefined) {
       this.#watchTimer = parts.context.clock.after(watchDelayMs, () => this.#watchKey());
     }
   }
@@ -143,7 +162,7 @@ export class Held implements AsyncDisposable {
   /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
   held(): boolean {
     this.checkForLoss();
-    return this.#ended === undefined && this.acquired.handle.session.held();
+    return this.#endReason === undefined && this.acquired.handle.session.held();
   }
 
   /**
@@ -170,21 +189,21 @@ export class Held implements AsyncDisposable {
    * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
-    if (this.#releaseFailed) this.#released = this.#retryRelease(settings);
-    // The check may find that the maximum hold time has passed, and release the lock.
+    if (this.#releaseFailed) this.#releaseResult = this.#retryRelease(settings);
+    // If `maxHold` has passed unnoticed, this check releases the lock itself, and so sets `#releaseResult`.
     this.checkForLoss();
     this.stopMaxHold();
-    if (this.#released !== undefined) return this.#released;
-    // The release aborts the signal at once, and a listener may call this method again.
+    if (this.#releaseResult !== undefined) return this.#releaseResult;
+    // The release aborts the signal at once, and a listener may call this method again. So the result is stored first.
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#released = promise;
-    resolve(this.#release(settings));
-    return this.#released;
+    this.#releaseResult = promise;
+    resolve(this.held() ? this.#releaseHeld(settings) : this.#releaseLost());
+    return this.#releaseResult;
   }
 
   /** Like `release`, but never rejects, so that it cannot mask an error from the enclosing block. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await (this.#released ?? this.release()).catch(() => {});
+    await (this.#releaseResult ?? this.release()).catch(() => {});
   }
 
   /**
@@ -199,13 +218,14 @@ export class Held implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw error;
     }
-    await (this.#released ?? this.release()).catch((cause: LeaseError) => {
+    await (this.#releaseResult ?? this.release()).catch((cause: LeaseError) => {
+      // A deletion that failed is retried in the background. Any other error of `release` means that the lock was lost.
       if (!this.#releaseFailed) throw lostDuringCallbackError(this.#loss ?? cause);
     });
     return result;
   }
 
-  /** @internal Makes the lock pass on after `ms` from now. */
+  /** @internal Starts the limit of `maxHold`: unless it is stopped, `exceedMaxHold` runs after `ms`. */
   startMaxHold(ms: number): void {
     const { clock } = this.parts.context;
     const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
@@ -222,13 +242,14 @@ export class Held implements AsyncDisposable {
   /** @internal Aborts the signal and deletes the key, because the lock was held for longer than `ms`. */
   exceedMaxHold(ms: number): void {
     this.stopMaxHold();
-    if (this.#ended === undefined) {
+    if (this.#endReason === undefined) {
       this.#exceededValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
       this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
     }
-    // A lock that was lost earlier is released too, because a callback that hangs would keep its lease in use.
+    // A lock that was already lost is released too. Its callback may hang and never release it, and its session would
+    // then stay in use for ever.
     void this[Symbol.asyncDispose]();
-    this.#exceeded?.abort(lostDuringCallbackError(this.#reason()));
+    this.#exceeded?.abort(lostDuringCallbackError(this.#endError()));
   }
 
   /** @internal Runs `work`, but rejects without waiting for it once the maximum hold time is exceeded. */
@@ -242,17 +263,20 @@ export class Held implements AsyncDisposable {
     if (!this.lossSignal().aborted) this.#abort?.abort(reason);
   }
 
-  /** @internal Makes the end of the lock count as a loss, for a holder that stops before its lease has timed out. */
-  giveUp(): void {
-    this.#isGivenUp = true;
+  /**
+   * @internal `leasectl lock` stops its command shortly before the lease times out, when the lock is still held. It
+   * calls this so that the history shows the end of the lock as a loss (see `#lostValue`).
+   */
+  countEndAsLoss(): void {
+    this.#endCountsAsLoss = true;
   }
 
   /**
-   * @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`.
-   * Never rejects.
+   * @internal If the lock was lost, writes `#lostValue` to the key and deletes it. This is for a caller that ends its
+   * session instead of calling `release`. Never rejects.
    */
   async recordLoss(settings: CallSettings): Promise<void> {
-    // The release has begun, and marks the key itself.
+    // `exceedMaxHold` has begun a release, which writes the value itself.
     if (this.hasExceededMaxHold) return await this[Symbol.asyncDispose]();
     const lastValue = this.#lostValue();
     if (lastValue !== undefined) {
@@ -262,7 +286,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Throws if the lock is no longer held. */
   protected check(): void {
-    if (!this.held()) throw this.#reason();
+    if (!this.held()) throw this.#endError();
   }
 
   /** @internal Returns the signal that aborts when the lock is no longer held. */
@@ -270,16 +294,16 @@ export class Held implements AsyncDisposable {
     this.checkForLoss();
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
-      if (this.#ended !== undefined) this.#abort.abort(this.#reason());
+      if (this.#endReason !== undefined) this.#abort.abort(this.#endError());
       checkOnRead(this.#abort.signal, () => this.checkForLoss());
     }
     return this.#abort.signal;
   }
 
-  /** @internal Compares the clocks with the lease's deadline and `maxHold`. After the latter, it releases the lock. */
+  /** @internal Ends the lock if the clocks show that the lease has timed out, or that `maxHold` has passed. */
   protected checkForLoss(): void {
     // Reading the session's signal checks the deadline. The listener on that signal may not have run yet.
-    const signal = this.#ended === undefined ? this.acquired.handle.session.signal : undefined;
+    const signal = this.#endReason === undefined ? this.acquired.handle.session.signal : undefined;
     if (signal?.aborted === true) this.#lose('lease', lostError(signal));
     const maxHold = this.#maxHold;
     if (maxHold !== undefined && elapsedMs(this.parts.context.clock, maxHold.start) >= maxHold.ms) {
@@ -287,26 +311,26 @@ export class Held implements AsyncDisposable {
     }
   }
 
-  #reason(): LeaseError {
-    if (!(this.#ended instanceof LeaseError)) this.#ended = new LeaseError('not_held', 'the lock was released');
-    return this.#ended;
+  #endError(): LeaseError {
+    if (!(this.#endReason instanceof LeaseError)) this.#endReason = new LeaseError('not_held', 'the lock was released');
+    return this.#endReason;
   }
 
   #end(reason: LeaseError | 'released'): void {
-    if (this.#ended !== undefined) return;
-    this.#ended = reason;
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
     this.#unsubscribe();
     this.#watchTimer?.cancel();
     this.#stopThreadWatch?.();
     this.#watch?.close();
-    this.#abort?.abort(this.#reason());
+    this.#abort?.abort(this.#endError());
     if (this.#lock === undefined || this.#acquiredAt === undefined) return;
     const duration = elapsedMs(this.parts.context.clock, this.#acquiredAt);
     channels.hold.publish({ ...this.#lock, token: this.token, duration });
   }
 
   #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
-    if (this.#ended !== undefined) return;
+    if (this.#endReason !== undefined) return;
     this.#loss = error;
     this.#wasHeldAtClose = this.parts.context.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
     this.#end(error);
@@ -318,33 +342,40 @@ export class Held implements AsyncDisposable {
     channels.loss.publish({ ...this.#lock, token: this.token, cause, error });
   }
 
-  /** The key can outlast an abandoned lease. This value tells `leasectl why` that its deletion was not a release. */
+  /**
+   * A lost lock's key may still exist, and this client then deletes it. In the history, that would look like an
+   * ordinary release. So the client first writes this value, from which `leasectl why` learns of the loss. Undefined if
+   * no such value is needed.
+   */
   #lostValue(): Uint8Array | undefined {
     if (this.#exceededValue !== undefined) return this.#exceededValue;
-    const isGivenUp = this.#isGivenUp || this.acquired.handle.session.lease.lost === 'unreachable';
-    return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
+    const isLost = this.#endCountsAsLoss || this.acquired.handle.session.lease.lost === 'unreachable';
+    return isLost && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }
 
-  async #release(settings: CallSettings): Promise<void> {
-    const lost = this.held() ? undefined : this.#reason();
+  async #releaseHeld(settings: CallSettings): Promise<void> {
     const { context, cleanup } = this.parts;
     const start = readClocks(context.clock);
     const { remaining } = this.acquired.handle.session.lease;
     this.#end('released');
-    if (lost !== undefined) {
-      const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
-      // After any other loss, the key is gone or the cluster is out of reach.
-      if (this.hasExceededMaxHold) await withinMs(context.clock, exceededRemovalMsMax, removal);
-      throw this.#wasHeldAtClose ? releaseAfterCloseError(lost) : lost;
-    }
-    const removal = this.#isGivenUp ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
-    const found = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
-    // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have
-    // expired during a slow release, after the work had finished, which is not an error.
-    if (found || elapsedMs(context.clock, start) >= remaining) return;
+    const removal = this.#endCountsAsLoss ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
+    const keyExisted = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
+    // A missing key means that another client deleted it, unless the release took so long that the lease may have
+    // expired meanwhile. The work had finished by then, so that is no error.
+    if (keyExisted || elapsedMs(context.clock, start) >= remaining) return;
     const error = keyDeletedError();
     this.#publishLoss('deleted', error);
     throw error;
+  }
+
+  /** Deletes the key, in case it still exists, and rejects with the reason for the loss. */
+  async #releaseLost(): Promise<never> {
+    const { context, cleanup } = this.parts;
+    const loss = this.#endError();
+    const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
+    // Only after `maxHold` is the deletion worth a wait. Otherwise the key is gone, or the cluster is out of reach.
+    if (this.hasExceededMaxHold) await withinMs(context.clock, exceededRemovalMsMax, removal);
+    throw this.#wasHeldAtClose ? releaseAfterCloseError(loss) : loss;
   }
 
   async #retryRelease(settings: CallSettings): Promise<void> {
@@ -361,13 +392,14 @@ export class Held implements AsyncDisposable {
   #watchKey(): void {
     this.#watchTimer = undefined;
     this.checkForLoss();
-    if (this.#ended !== undefined) return;
+    if (this.#endReason !== undefined) return;
     this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (deletion) => this.#onDeleted(deletion));
   }
 
   #onDeleted({ cause, unlockedBy }: KeyDeletion): void {
     this.#deletionCause = cause;
-    // After a pause, the deletion may be seen before the lease's timeout, whose error names the cause and the remedy.
+    // If the lease expired during a pause, this event can arrive before the lease's timer fires. The lease's error
+    // names the pause and its remedy, so that error takes precedence.
     this.checkForLoss();
     if (cause === 'expired' || cause === 'revoked') this.#lose('lease', keyDeletedError());
     else this.#lose('deleted', unlockedBy === undefined ? keyDeletedError() : unlockedError(unlockedBy));

@@ -10,7 +10,7 @@
 import { decodeIdentity, type Identity } from '../../client/listing/identity.ts';
 import { decodeUtf8 } from '../../client/listing/text.ts';
 import { EventType } from '../../proto/generated/enums.ts';
-import { isAdmitted, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
+import { joinsHolders, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
@@ -188,7 +188,7 @@ export class HolderTracker {
     for (const [key, mode] of this.#waiters) {
       const waiter = this.#live.get(key) as QueueEntry;
       const [holdersMode = mode] = this.#holders.values();
-      if (!isAdmitted(mode, holdersMode, this.#holders.size)) return;
+      if (!joinsHolders(mode, holdersMode, this.#holders.size)) return;
       waiter.from = revision;
       waiter.hasWaited = revision > waiter.token;
       this.#waiters.delete(key);

@@ -88,8 +88,8 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         renewer,
-        "this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));",
-        'this.#schedule.takeExpired(nowMs, () => {});',
+        "this.#times.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));",
+        'this.#times.takeExpired(nowMs, () => {});',
       ),
     ],
     caughtBy: staleHolderInvariants,
@@ -98,7 +98,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H8',
     what: 'the deadline timer is not reset after the machine was suspended',
-    edits: [edit(renewer, 'if (this.held(lease)) this.#schedule.scheduleDeadlineCheck(lease);', 'this.held(lease);')],
+    edits: [edit(renewer, 'if (this.held(lease)) this.#times.scheduleDeadlineCheck(lease);', 'this.held(lease);')],
     caughtBy: staleHolderInvariants,
     searches,
   },

@@ -194,7 +194,7 @@ class Job {
   #onEvent({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
     if (type === 'expiring') {
-      this.#holder.held.giveUp();
+      this.#holder.held.countEndAsLoss();
       this.#reportLoss(async () => notRenewedReason(this.#holder.session.lease));
     }
     if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);

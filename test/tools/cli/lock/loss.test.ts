@@ -64,7 +64,7 @@ test('a lease that may not be renewed names the refusal', async () => {
 test.each(['recordLoss', 'release'])('after the holder gave up in time, %s records a loss', async (method) => {
   await using cluster = await TestCluster.start({ members: 1 });
   const held = await cluster.until(cluster.client().lock('job'));
-  held.giveUp();
+  held.countEndAsLoss();
   await cluster.until(held[method]({}));
   expect((await why(cluster, 'job'))[1]?.[1]).toContain('had lost it before');
 });

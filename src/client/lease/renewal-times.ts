@@ -7,7 +7,7 @@ import { TimerQueue } from './timer-queue.ts';
 import { deadlineResolutionMs, renewalResolutionMs } from './timing.ts';
 import type { TrackedLease } from './tracked-lease.ts';
 
-export class Schedule {
+export class RenewalTimes {
   readonly #clock: Clock;
   readonly #renewals = new TimerQueue<TrackedLease>();
   readonly #deadlines = new TimerQueue<TrackedLease>();
