@@ -178,8 +178,8 @@ test('a chunk that pauses the request returns its window credit once, on resume'
 
 test('a page that exceeds the send budget resets only its stream', async () => {
   const { call, post } = await start();
-  const admit = vi.spyOn(SendBudget.prototype, 'admit').mockReturnValueOnce(false);
-  onTestFinished(() => admit.mockRestore());
+  const tryReserve = vi.spyOn(SendBudget.prototype, 'tryReserve').mockReturnValueOnce(false);
+  onTestFinished(() => tryReserve.mockRestore());
   const stream = post('/version', { ':method': 'GET' }).on('error', () => {});
   await until(() => stream.closed, 'the stream is closed');
   expect(stream.rstCode).toBe(constants.NGHTTP2_CANCEL);
