@@ -19,7 +19,7 @@ Exits with 1 if a mutant survives, an equivalent mutant is caught, or a patch no
   --seeds=N        maximum number of seeds per search (default 2000)
   --minutes=N      time limit per mutant (default 20)
   --from=SEED      first seed (default 1)
-  --hunt=PREFIX    only searches whose name has this prefix (sim, sim:leases, raft, primary, scenario)
+  --hunt=PREFIX    only searches whose name has this prefix (sim, sim:leases, raft, scenario)
   --clean          run the searches on the unmodified tree, where they must pass (--seeds defaults to 50)
   --verbose        print the first line of each failure
   --list           list the mutants and exit

@@ -12,15 +12,14 @@ export interface Edit {
 
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes),
- * three primaries over one log (`primary`), the client library (`holders`, or `busy-holders` with concurrent calls),
- * clients of the API layer (`api`), members with a cluster file (`enrollment`), instances that call `once`,
- * `schedule` or `partitions` (by those names), schedules with an operator (`operation`), a scripted scenario
- * (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
+ * the client library (`holders`, or `busy-holders` with concurrent calls), clients of the API layer (`api`), members
+ * with a cluster file (`enrollment`), instances that call `once`, `schedule` or `partitions` (by those names),
+ * schedules with an operator (`operation`), a scripted scenario (`scenario:cut-at-every-stage`), or a stored input that
+ * once failed (`regression:V2-60`).
  */
 export type SearchName =
   | 'raft'
   | 'changes'
-  | 'primary'
   | 'holders'
   | 'busy-holders'
   | 'api'

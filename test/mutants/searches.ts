@@ -5,7 +5,6 @@
 import { runBusyRound } from '../client/faults/busy-round.ts';
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
-import { PrimarySimulation } from '../core/lessor/primary/simulation.ts';
 import { runHttpLocks } from '../sim/api/http-locks/run.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
@@ -25,8 +24,6 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
   const members = [3, 3, 5, 3, 5][seed % 5] as number;
   if (name === 'raft' || name === 'changes') {
     runRaftSimulation({ seed, members, faultsMs: 6_000, changes: name === 'changes' });
-  } else if (name === 'primary') {
-    for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
   } else if (name === 'holders') {
     await runRound(generatePlan(BigInt(seed)));
   } else if (name === 'busy-holders') {

@@ -47,7 +47,7 @@ export const backlogMutants: readonly Mutant[] = [
     what: 'a clear counts before it is committed',
     edits: [edit('src/core/lessor/primary/clears.ts', ' || next.index > index', '')],
     caughtBy: ['L1', 'L6'],
-    searches: ['scenario:model-5', 'primary', 'sim:backlog'],
+    searches: ['scenario:model-5', 'sim:backlog'],
   },
   {
     id: 'BL6',

@@ -136,7 +136,7 @@ export const etcdMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'R12', 'L2'],
-    searches: ['scenario:transfer-while-partitioned', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:transfer-while-partitioned', 'scenario:model-1', 'sim:leases', 'sim:usual'],
     without: 'the pause after a TTL transfer, and the grace that a promotion gives every lease',
   },
   {
@@ -193,7 +193,7 @@ export const etcdMutants: readonly Mutant[] = [
       edit(primary, "return 'checkpoint';", "return decisions.has(slot) ? undefined : 'checkpoint';"),
     ],
     caughtBy: ['L6', 'L1'],
-    searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'O14',

@@ -179,7 +179,7 @@ export const expiryMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
-    searches: ['primary', 'sim:leases', 'sim:usual'],
+    searches: ['sim:leases', 'sim:usual'],
   },
   {
     id: 'M45',
@@ -202,7 +202,7 @@ export const expiryMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
-    searches: ['scenario:model-15', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:model-15', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'M67',

@@ -94,7 +94,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a checkpoint that is skipped once is never scheduled again',
     edits: noRescheduleAfterSkip,
     caughtBy: ['L7'],
-    searches: ['primary', 'sim:leases'],
+    searches: ['sim:leases'],
     equivalent: {
       because:
         'a checkpoint is skipped only when it is not lower than the one known (each renewal schedules anew), while a clear is in flight (the renewal that wanted it schedules anew) or when the lease is due anyway',

@@ -24,7 +24,7 @@ export const remainingTtlMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L3'],
-    searches: ['primary', 'sim:leases', 'sim:usual'],
+    searches: ['sim:leases', 'sim:usual'],
   },
   {
     id: 'T3',
@@ -37,7 +37,7 @@ export const remainingTtlMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L3'],
-    searches: ['primary', 'sim:leases', 'sim:usual'],
+    searches: ['sim:leases', 'sim:usual'],
   },
   {
     id: 'T4',

@@ -46,28 +46,28 @@ export const renewalMutants: readonly Mutant[] = [
     what: 'a keep-alive is acknowledged without a quorum round',
     edits: [noRound],
     caughtBy: ['L1', 'R12', 'L2'],
-    searches: ['scenario:peers-cut', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:peers-cut', 'scenario:model-1', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'M23',
     what: 'a keep-alive is acknowledged without waiting for its clear (as in etcd)',
     edits: [edit(primary, "return 'checkpoint';", 'return undefined;')],
     caughtBy: ['L1', 'L6'],
-    searches: ['scenario:cut-at-every-stage', 'scenario:model-5', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:cut-at-every-stage', 'scenario:model-5', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'M35',
     what: 'a keep-alive is acknowledged while a checkpoint of its lease is in flight',
     edits: ignorePendingCheckpoint,
     caughtBy: ['L6', 'L1'],
-    searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'M40',
     what: 'a deadline can decrease',
     edits: decreasingDeadline,
     caughtBy: ['L1', 'L3', 'L11'],
-    searches: ['primary', 'sim:leases', 'sim:usual'],
+    searches: ['sim:leases', 'sim:usual'],
   },
   {
     id: 'M40b',
@@ -81,7 +81,7 @@ export const renewalMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
-    searches: ['scenario:model-12', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:model-12', 'sim:leases', 'sim:usual'],
     without: 'the order of responses per lease',
   },
   {
@@ -96,7 +96,7 @@ export const renewalMutants: readonly Mutant[] = [
     what: 'as M41, and a renewal that waits raises no deadline',
     edits: [...noRecheckAfterClear, noPostpone],
     caughtBy: ['L1', 'L2', 'L6'],
-    searches: ['scenario:model-6', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:model-6', 'sim:leases', 'sim:usual'],
     without: 'the deadline raised by a renewal that waits',
   },
   {
@@ -139,6 +139,6 @@ export const renewalMutants: readonly Mutant[] = [
     what: 'a lease is reported gone before the read index is applied',
     edits: [edit(primary, ' || slot === NO_SLOT || ', ' || ')],
     caughtBy: ['L2-mirror'],
-    searches: ['scenario:model-18', 'primary', 'sim:usual'],
+    searches: ['scenario:model-18', 'sim:usual'],
   },
 ];

@@ -7,8 +7,6 @@ import type { Command, LeaseId } from '../../../../src/core/store/commands/comma
 interface FakeLease {
   readonly id: LeaseId;
   readonly grantedMs: number;
-  /** The stamp of its grant, which a clear does not change. */
-  readonly incarnation: number;
   stamp: number;
   remainingMs: number;
   keys: number;
@@ -58,50 +56,36 @@ export class FakeLeaseTable implements LeaseTable {
   newestKeysOf(): [] {
     return [];
   }
-  incarnationAt(slot: number): number {
-    return this.#at(slot).incarnation;
-  }
   get count(): number {
     return this.#byId.size;
-  }
-  get ids(): LeaseId[] {
-    return [...this.#byId.keys()];
   }
   setKeys(id: LeaseId, keys: number): void {
     this.#at(this.slotOf(id)).keys = keys;
   }
 
-  /** Applies a command, checking stamp and term as the state machine does. Returns the incarnations that it revoked. */
-  apply(command: Command, entryTerm: Term, observer: FakeObserver): number[] {
-    const revoked: number[] = [];
+  /** Applies a command, checking stamp and term as the state machine does. */
+  apply(command: Command, entryTerm: Term, observer: FakeObserver): void {
     switch (command.type) {
       case 'grant': {
-        if (this.#byId.has(command.id)) return revoked;
+        if (this.#byId.has(command.id)) return;
         const slot = this.#free.pop() ?? this.#slots.length;
         const { id, ttlMs: grantedMs } = command;
-        this.#slots[slot] = {
-          id,
-          grantedMs,
-          incarnation: ++this.#stamps,
-          stamp: this.#stamps,
-          remainingMs: 0,
-          keys: 0,
-        };
+        this.#slots[slot] = { id, grantedMs, stamp: ++this.#stamps, remainingMs: 0, keys: 0 };
         this.#byId.set(command.id, slot);
         observer.onGranted(slot);
-        return revoked;
+        return;
       }
       case 'revoke':
-        if (this.#byId.has(command.id)) revoked.push(this.#revoke(this.slotOf(command.id), observer));
-        return revoked;
+        if (this.#byId.has(command.id)) this.#revoke(this.slotOf(command.id), observer);
+        return;
       case 'expire':
       case 'checkpoint':
       case 'clear':
-        if (command.term !== entryTerm) return revoked;
+        if (command.term !== entryTerm) return;
         for (const lease of command.leases) {
           const slot = this.slotOf(lease.id);
           if (slot < 0 || this.stampAt(slot) !== lease.stamp) continue;
-          if (command.type === 'expire') revoked.push(this.#revoke(slot, observer));
+          if (command.type === 'expire') this.#revoke(slot, observer);
           else if (command.type === 'clear') {
             if (this.#at(slot).remainingMs === 0) continue;
             this.#at(slot).remainingMs = 0;
@@ -112,19 +96,17 @@ export class FakeLeaseTable implements LeaseTable {
             observer.onCheckpointed(slot);
           }
         }
-        return revoked;
+        return;
       default:
         throw new Error(`the fake table does not support ${command.type}`);
     }
   }
 
-  #revoke(slot: number, observer: FakeObserver): number {
-    const { id, incarnation } = this.#at(slot);
-    this.#byId.delete(id);
+  #revoke(slot: number, observer: FakeObserver): void {
+    this.#byId.delete(this.idAt(slot));
     this.#slots[slot] = undefined;
     this.#free.push(slot);
     observer.onRevoked(slot);
-    return incarnation;
   }
 
   #at(slot: number): FakeLease {
