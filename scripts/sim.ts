@@ -1,13 +1,13 @@
 /**
  * `npm run sim`: simulates the cluster in virtual time, seed after seed, with every check on. A failure is shrunk to a
- * small schedule and written to a file with a readable trace. The last line is the command that replays it.
+ * small fault plan and written to a file with a readable trace. The last line is the command that replays it.
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { CommandLine } from '../cluster/command-line.ts';
-import { generateSchedule } from '../test/sim/schedule/generate.ts';
-import { profiles } from '../test/sim/schedule/profiles.ts';
-import { decodeSchedule, type Schedule } from '../test/sim/schedule/schedule.ts';
+import { decodeFaultPlan, type FaultPlan } from '../test/sim/fault-plan/fault-plan.ts';
+import { generateFaultPlan } from '../test/sim/fault-plan/generate.ts';
+import { profiles } from '../test/sim/fault-plan/profiles.ts';
 import type { SeedFailed, SeedPassed } from '../test/sim/seed-result.ts';
 import { reportFailure, tryOnce } from './sim/failure.ts';
 import { Progress } from './sim/progress.ts';
@@ -22,10 +22,10 @@ faults under load, followed by recovery.
   --seed=0x…        run this seed; with --seeds, the first seed (default: random)
   --profile=NAME    ${Object.keys(profiles).join(', ')}
                     (default usual)
-  --schedule=FILE   replay a schedule file, such as one saved by a failure
+  --plan=FILE       replay a fault plan, such as one saved by a failure
   --jobs=N          parallel processes                         (default 1; this machine has ${availableParallelism()} cores)
   --coverage        print how often each fault and each pair of faults occurred
-  --trace=FILE      write an event trace of a single seed or schedule
+  --trace=FILE      write an event trace of a single seed or fault plan
   --shrink-seconds=N  time limit for shrinking a failure       (default 60; 0 disables it)
   -w json           one JSON object at the end
   --help
@@ -36,7 +36,7 @@ Exit code 1 if a check failed.
 const commandLine: CommandLine = new CommandLine({
   name: 'sim',
   help,
-  values: ['seeds', 'seed', 'profile', 'schedule', 'jobs', 'trace', 'shrink-seconds', 'write-out'],
+  values: ['seeds', 'seed', 'profile', 'plan', 'jobs', 'trace', 'shrink-seconds', 'write-out'],
   switches: ['coverage'],
 });
 const { flags } = commandLine;
@@ -46,27 +46,27 @@ if (profiles[profile] === undefined) {
   commandLine.fail(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
 }
 const shrinkSeconds = commandLine.count('shrink-seconds', 60, 0);
-const file = flags.get('schedule');
+const file = flags.get('plan');
 process.exitCode = await main();
 
 async function main(): Promise<number> {
-  if (file !== undefined) return runOne(readSchedule(file));
+  if (file !== undefined) return runOne(readFaultPlan(file));
   const seed = commandLine.seed();
-  if (flags.has('seed') && !flags.has('seeds')) return runOne(generateSchedule(seed, profile));
+  if (flags.has('seed') && !flags.has('seeds')) return runOne(generateFaultPlan(seed, profile));
   return runMany(seed, commandLine.count('seeds', 20));
 }
 
 /** One run, in this process. */
-function runOne(schedule: Schedule): number {
+function runOne(plan: FaultPlan): number {
   const progress = new Progress(1, json);
   const cpuBefore = process.cpuUsage();
-  const outcome = tryOnce(schedule);
+  const outcome = tryOnce(plan);
   const { user, system } = process.cpuUsage(cpuBefore);
-  if (outcome.failing !== undefined) return reportFailure(schedule, outcome, { shrinkSeconds, json, file });
+  if (outcome.failing !== undefined) return reportFailure(plan, outcome, { shrinkSeconds, json, file });
   progress.passed(outcome.report, (user + system) / 1_000);
   const trace = flags.get('trace');
   if (trace !== undefined) outcome.writeTrace(trace);
-  progress.finish(`0x${schedule.seed.toString(16)}`, schedule.profile, flags.has('coverage'));
+  progress.finish(`0x${plan.seed.toString(16)}`, plan.profile, flags.has('coverage'));
   if (!json) process.stdout.write(`trace hash ${outcome.report.traceHash}\n`);
   return 0;
 }
@@ -80,15 +80,15 @@ async function runMany(first: bigint, count: number): Promise<number> {
   );
   progress.finish(`0x${first.toString(16)}`, profile, flags.has('coverage'), failed === undefined);
   if (failed === undefined) return 0;
-  const schedule = generateSchedule(BigInt(failed.seed), profile);
+  const plan = generateFaultPlan(BigInt(failed.seed), profile);
   const failing = { invariant: failed.invariant, atMs: failed.atMs };
-  return reportFailure(schedule, { failing, message: failed.message }, { shrinkSeconds, json });
+  return reportFailure(plan, { failing, message: failed.message }, { shrinkSeconds, json });
 }
 
-function readSchedule(path: string): Schedule {
+function readFaultPlan(path: string): FaultPlan {
   try {
-    return decodeSchedule(readFileSync(path, 'utf8'));
+    return decodeFaultPlan(readFileSync(path, 'utf8'));
   } catch (error) {
-    return commandLine.fail(`--schedule=${path}: ${error instanceof Error ? error.message : String(error)}`);
+    return commandLine.fail(`--plan=${path}: ${error instanceof Error ? error.message : String(error)}`);
   }
 }

@@ -22,7 +22,7 @@ export class Progress {
     const coverage = new Coverage();
     coverage.add(report);
     const { simulatedMs, callCount: calls, events, entries, crashes } = report;
-    const { faultsMs } = report.schedule;
+    const { faultsMs } = report.plan;
     this.#accumulate({ simulatedMs, faultsMs, cpuMs, calls, events, entries, crashes });
     this.#coverage.addJson(coverage.toJson());
   }

@@ -1,7 +1,7 @@
 /** The parts of `npm run verify`. Each is a command that exits with 0 if its checks pass. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { profiles } from '../../test/sim/schedule/profiles.ts';
+import { profiles } from '../../test/sim/fault-plan/profiles.ts';
 import { root } from '../steps.ts';
 import { areas, filesOfSuite, foldersOfArea } from '../test-areas.ts';
 import type { Suite } from '../test-tags.ts';

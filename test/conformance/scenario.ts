@@ -3,9 +3,9 @@
 import { NO_MEMBER } from '../../src/core/raft/entry.ts';
 import type { Command } from '../../src/core/store/commands/command.ts';
 import type { SimMember } from '../sim/cluster/member.ts';
+import type { Noise } from '../sim/fault-plan/fault-plan.ts';
 import type { CallRecord, ClientCall } from '../sim/history.ts';
 import { createFaultFreeSim } from '../sim/scenarios/fault-free.ts';
-import type { Noise } from '../sim/schedule/schedule.ts';
 import type { Simulation } from '../sim/simulation.ts';
 
 export class Scenario {

@@ -1,13 +1,14 @@
 /**
- * Finds the stored schedules, fuzz inputs and seeds that once failed. `catalog/regressions.ts` pairs each with its bug.
+ * Finds the stored fault plans, fuzz inputs and seeds that once failed. `catalog/regressions.ts` pairs each with its
+ * bug.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { parse } from 'node:path';
 import { generatePlan } from '../client/faults/plan.ts';
 import { regressionSeeds } from '../client/faults/regression-seeds.ts';
 import { runRound } from '../client/faults/round.ts';
-import { runSchedule } from '../sim/run.ts';
-import { decodeSchedule } from '../sim/schedule/schedule.ts';
+import { decodeFaultPlan } from '../sim/fault-plan/fault-plan.ts';
+import { runFaultPlan } from '../sim/run.ts';
 import { Violation } from '../sim/violation.ts';
 
 /** Throws or rejects if the input fails. */
@@ -17,7 +18,7 @@ type Replay = () => unknown;
 export function regressionInputs(): ReadonlyMap<string, Replay> {
   const inputs = new Map<string, Replay>();
   for (const [name, url] of listFiles('../sim/regress/')) {
-    inputs.set(name, () => runSchedule(decodeSchedule(readFileSync(url, 'utf8'))));
+    inputs.set(name, () => runFaultPlan(decodeFaultPlan(readFileSync(url, 'utf8'))));
   }
   for (const [name, url] of listFiles('../fuzz/regressions/')) {
     inputs.set(name, () => replayFuzzInput(name, readFileSync(url)));

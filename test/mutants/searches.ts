@@ -8,13 +8,13 @@ import { runRound } from '../client/faults/round.ts';
 import { runHttpLocks } from '../sim/api/http-locks/run.ts';
 import { runApiSimulation } from '../sim/api/run.ts';
 import { runEnrollment } from '../sim/enrollment/run.ts';
+import { generateFaultPlan } from '../sim/fault-plan/generate.ts';
 import { runOperation } from '../sim/once/operation.ts';
 import { runJobs } from '../sim/once/run.ts';
 import { runYear } from '../sim/once/year.ts';
 import { runPartitions } from '../sim/partitions/run.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
-import { runSchedule } from '../sim/run.ts';
-import { generateSchedule } from '../sim/schedule/generate.ts';
+import { runFaultPlan } from '../sim/run.ts';
 import type { SearchName } from './mutant.ts';
 import { regressionInputs } from './regression-inputs.ts';
 import { scenarios } from './scenarios.ts';
@@ -52,7 +52,7 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     if (replay === undefined) throw new Error(`no regression input is called ${name}`);
     await replay();
   } else {
-    runSchedule(generateSchedule(BigInt(seed), name.slice('sim:'.length)));
+    runFaultPlan(generateFaultPlan(BigInt(seed), name.slice('sim:'.length)));
   }
 }
 

@@ -10,9 +10,9 @@ export class Coverage {
   readonly #pairs = new Map<string, number>();
 
   /** Adds a run. Only kinds that took effect count. Pairs count if their scheduled intervals overlap. */
-  add({ schedule, faults: injected }: RunReport): void {
+  add({ plan, faults: injected }: RunReport): void {
     for (const [kind, count] of injected) this.#kinds.set(kind, (this.#kinds.get(kind) ?? 0) + count);
-    const faults = schedule.faults.filter(({ kind }) => injected.has(kind));
+    const faults = plan.faults.filter(({ kind }) => injected.has(kind));
     faults.forEach((fault, i) => {
       const endMs = fault.atMs + Math.max(fault.forMs, effectMsMin);
       for (let j = i + 1; j < faults.length; j++) {

@@ -17,12 +17,12 @@ const convergeMsMax = 30_000;
 const walBytesMax = 48 * 1024 * 1024;
 
 /**
- * Returns the schedule's core without unrecoverable members, extended to a healthy quorum. Returns undefined if there
+ * Returns the fault plan's core without unrecoverable members, extended to a healthy quorum. Returns undefined if there
  * is no such quorum, which only the `scorched` profile allows.
  */
-export function selectCore({ schedule, members, isDamageUnlimited }: Simulation): readonly SimMember[] | undefined {
+export function selectCore({ plan, members, isDamageUnlimited }: Simulation): readonly SimMember[] | undefined {
   const healthy = members.filter((member) => !member.damaged);
-  const core = members.filter((member) => schedule.core.includes(member.index) && !member.isUnrecoverable);
+  const core = members.filter((member) => plan.core.includes(member.index) && !member.isUnrecoverable);
   const quorum = Math.floor(members.length / 2) + 1;
   for (const member of healthy) {
     if (core.filter((each) => healthy.includes(each)).length >= quorum) break;
@@ -141,16 +141,12 @@ export function sampleBackendIndexes({ members, streams }: Simulation): BackendI
 }
 
 /** V6: a member that has written its backend since `backends` was sampled retains no more log than configured. */
-export function checkLogsTruncated(
-  { schedule }: Simulation,
-  core: readonly SimMember[],
-  backends: BackendIndexes,
-): void {
+export function checkLogsTruncated({ plan }: Simulation, core: readonly SimMember[], backends: BackendIndexes): void {
   for (const { index, name, node } of core) {
     const before = backends.get(index);
     if (node === undefined || before === undefined) continue;
     const { backendIndex, raft } = node.status();
-    const baseIndexMin = before - schedule.noise.logTailEntriesMax;
+    const baseIndexMin = before - plan.noise.logTailEntriesMax;
     if (backendIndex > before && raft.base.index < baseIndexMin) {
       throw new Violation(
         'V6',

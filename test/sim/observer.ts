@@ -8,8 +8,8 @@ import type { Diagnostic } from '../../src/core/node/ports.ts';
 import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../../src/core/raft/entry.ts';
 import type { AppliedCommand, Outcome } from '../../src/core/store/commands/outcome.ts';
 import type { EventView } from '../../src/core/store/mvcc/events.ts';
+import type { Fault } from './fault-plan/fault-plan.ts';
 import type { CallRecord, LockRecord, WatchRecord } from './history.ts';
-import type { Fault } from './schedule/schedule.ts';
 
 /** The part of a member's log that survives any crash. */
 export interface DurableLog {

@@ -1,14 +1,14 @@
 /** The options and results of a run: a report if it passes, or a failure that names the violated invariant. */
 import { AssertionFailure } from '../../src/base/assert.ts';
+import type { FaultPlan } from './fault-plan/fault-plan.ts';
 import type { FaultKind } from './faults/kinds.ts';
 import type { CallOutcome } from './history.ts';
 import type { Observer, RunContext } from './observer.ts';
-import type { Schedule } from './schedule/schedule.ts';
 import { Violation } from './violation.ts';
 
-/** `runSchedule(schedule, hooks)`. @public */
+/** `runFaultPlan(plan, hooks)`. @public */
 export interface RunHooks {
-  /** The quota of each member. The default is large enough for all schedules. */
+  /** The quota of each member. The default is large enough for all fault plans. */
   readonly quotaBytes?: number | undefined;
   readonly limitsHistory?: boolean | undefined;
   /** Creates the checkers. By default all are used. */
@@ -22,8 +22,8 @@ export interface RunHooks {
 
 /** The statistics of a run that passed. @public */
 export interface RunReport {
-  readonly schedule: Schedule;
-  /** A hash of everything that was delivered and applied, in order. The same schedule always gives the same hash. */
+  readonly plan: FaultPlan;
+  /** A hash of everything that was delivered and applied, in order. The same fault plan always gives the same hash. */
   readonly traceHash: string;
   readonly simulatedMs: number;
   readonly events: number;
@@ -55,14 +55,14 @@ export interface RunReport {
 export class Failure extends Error {
   override readonly name = 'Failure';
   readonly invariant: string;
-  readonly schedule: Schedule;
+  readonly plan: FaultPlan;
   readonly atMs: number;
 
-  constructor(schedule: Schedule, atMs: number, cause: unknown) {
+  constructor(plan: FaultPlan, atMs: number, cause: unknown) {
     const text = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
-    super(`seed 0x${schedule.seed.toString(16)} (${schedule.profile}) at ${atMs.toFixed(3)} ms: ${text}`, { cause });
+    super(`seed 0x${plan.seed.toString(16)} (${plan.profile}) at ${atMs.toFixed(3)} ms: ${text}`, { cause });
     this.invariant = invariantOf(cause);
-    this.schedule = schedule;
+    this.plan = plan;
     this.atMs = atMs;
   }
 }

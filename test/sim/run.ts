@@ -1,5 +1,5 @@
 /**
- * Runs a schedule in two phases, like TigerBeetle's VOPR. The safety phase injects faults. The liveness phase heals a
+ * Runs a fault plan in two phases, like TigerBeetle's VOPR. The safety phase injects faults. The liveness phase heals a
  * random quorum, the core, which must then converge. `liveness.ts` checks that, and the observer checks everything
  * else.
  */
@@ -8,6 +8,7 @@ import { Checks } from './checks/checks.ts';
 import { StockSession } from './clients/stock-session.ts';
 import { Workload } from './clients/workload.ts';
 import { withVirtualGlobals } from './cluster/virtual-globals.ts';
+import type { FaultPlan } from './fault-plan/fault-plan.ts';
 import {
   appliedByAll,
   awaitConvergence,
@@ -25,7 +26,6 @@ import {
 } from './liveness.ts';
 import type { Observer, RunContext } from './observer.ts';
 import { Failure, type RunHooks, type RunReport } from './report.ts';
-import type { Schedule } from './schedule/schedule.ts';
 import { Simulation } from './simulation.ts';
 
 /** All checks of a run. */
@@ -39,23 +39,23 @@ const loadMs = 10_000;
 const quietMs = 15_000;
 
 /** Throws a `Failure` at the first violation or unexpected error. */
-export function runSchedule(schedule: Schedule, hooks: RunHooks = {}): RunReport {
+export function runFaultPlan(plan: FaultPlan, hooks: RunHooks = {}): RunReport {
   let sim: Simulation | undefined;
   try {
     return withVirtualGlobals(() => {
-      sim = new Simulation(schedule, { observe: allChecks, ...hooks });
+      sim = new Simulation(plan, { observe: allChecks, ...hooks });
       return runPhases(sim);
     });
   } catch (error) {
-    throw new Failure(schedule, sim?.nowMs ?? 0, error);
+    throw new Failure(plan, sim?.nowMs ?? 0, error);
   }
 }
 
 function runPhases(sim: Simulation): RunReport {
-  const { schedule, timeline, observer } = sim;
+  const { plan, timeline, observer } = sim;
   new Workload(sim).begin();
-  for (let i = 0; i < (schedule.sessions ?? 0); i++) new StockSession(sim, i).begin();
-  timeline.runUntil(schedule.faultsMs);
+  for (let i = 0; i < (plan.sessions ?? 0); i++) new StockSession(sim, i).begin();
+  timeline.runUntil(plan.faultsMs);
 
   let core = sim.membership === undefined ? selectCore(sim) : sim.members;
   let serving: ServingMembers | undefined;
@@ -66,7 +66,7 @@ function runPhases(sim: Simulation): RunReport {
     awaitLeader(sim, core);
     core = sim.membership?.awaitStable() ?? core;
     serving = findServingMembers(sim, core);
-    sim.run(Math.max(0, schedule.faultsMs + loadMs - timeline.nowMs));
+    sim.run(Math.max(0, plan.faultsMs + loadMs - timeline.nowMs));
   }
   sim.isLoadRunning = false;
   const revisionAfterLoad = appliedByAll(core ?? []);
@@ -91,9 +91,9 @@ function runPhases(sim: Simulation): RunReport {
 }
 
 function buildReport(sim: Simulation): RunReport {
-  const { schedule, timeline, clients, members, faults } = sim;
+  const { plan, timeline, clients, members, faults } = sim;
   return {
-    schedule,
+    plan,
     traceHash: timeline.traceHash,
     simulatedMs: timeline.nowMs,
     events: timeline.eventsRun,

@@ -3,9 +3,9 @@
  * seed, number of seeds, stride, profile.
  */
 import { Coverage } from './coverage.ts';
+import { generateFaultPlan } from './fault-plan/generate.ts';
 import { Failure } from './report.ts';
-import { runSchedule } from './run.ts';
-import { generateSchedule } from './schedule/generate.ts';
+import { runFaultPlan } from './run.ts';
 import type { SeedResult } from './seed-result.ts';
 
 const [first, count, stride, profile] = process.argv.slice(2);
@@ -15,7 +15,7 @@ for (let i = 0; i < Number(count); i++) {
   const seed = BigInt(first ?? 1) + BigInt(i) * BigInt(stride ?? 1);
   const cpuBefore = process.cpuUsage();
   try {
-    const report = runSchedule(generateSchedule(seed, profile));
+    const report = runFaultPlan(generateFaultPlan(seed, profile));
     const { user, system } = process.cpuUsage(cpuBefore);
     const coverage = new Coverage();
     coverage.add(report);
@@ -23,7 +23,7 @@ for (let i = 0; i < Number(count); i++) {
       type: 'passed',
       seed: `0x${seed.toString(16)}`,
       simulatedMs: report.simulatedMs,
-      faultsMs: report.schedule.faultsMs,
+      faultsMs: report.plan.faultsMs,
       cpuMs: (user + system) / 1_000,
       calls: report.callCount,
       events: report.events,

@@ -3,10 +3,10 @@
  * PROFILE=… npx vitest run test/sim/simulation.test.ts`. A failure prints its seed.
  */
 import { expect, test } from 'vitest';
-import { runSchedule } from './run.ts';
-import { generateSchedule } from './schedule/generate.ts';
-import { profiles } from './schedule/profiles.ts';
-import { decodeSchedule, encodeSchedule } from './schedule/schedule.ts';
+import { decodeFaultPlan, encodeFaultPlan } from './fault-plan/fault-plan.ts';
+import { generateFaultPlan } from './fault-plan/generate.ts';
+import { profiles } from './fault-plan/profiles.ts';
+import { runFaultPlan } from './run.ts';
 
 const first = BigInt(process.env['SEED'] ?? 1);
 const count = Number(process.env['SEEDS'] ?? 6);
@@ -19,12 +19,12 @@ test(`${count} seeds of ${profile} from 0x${first.toString(16)}`, { tags: ['slow
   let lockAcquisitions = 0;
   let fencedWrites = 0;
   for (let i = 0; i < count; i++) {
-    const report = runSchedule(generateSchedule(first + BigInt(i), profile));
+    const report = runFaultPlan(generateFaultPlan(first + BigInt(i), profile));
     if (profile === 'usual') {
       // Guard against runs that are too uneventful to find bugs.
       expect(report.callCount).toBeGreaterThanOrEqual(3_000);
       expect(report.faultCount).toBeGreaterThanOrEqual(20);
-      expect(report.schedule.faultsMs).toBeGreaterThanOrEqual(60_000);
+      expect(report.plan.faultsMs).toBeGreaterThanOrEqual(60_000);
     }
     faults += report.faultCount;
     simulatedMs += report.simulatedMs;
@@ -47,7 +47,7 @@ test.each(Object.keys(profiles).filter((name) => name !== 'degraded'))(
   'profile %s runs',
   { tags: ['slow'] },
   (name) => {
-    const report = runSchedule(generateSchedule(5n, name));
+    const report = runFaultPlan(generateFaultPlan(5n, name));
     expect(report.callCount).toBeGreaterThan(1_000);
     expect(report.faultCount > 0).toBe(name !== 'quiet');
     expect(report.faults.has('bump')).toBe(name === 'restored');
@@ -56,12 +56,12 @@ test.each(Object.keys(profiles).filter((name) => name !== 'degraded'))(
 );
 
 test.each(['usual', 'leases'])('a short run of profile %s violates no invariant', (name) => {
-  expect(runSchedule({ ...generateSchedule(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);
+  expect(runFaultPlan({ ...generateFaultPlan(9n, name), faultsMs: 15_000 }).faultCount).toBeGreaterThan(0);
 });
 
-test('a schedule runs deterministically, also after encoding and decoding', { tags: ['slow'] }, () => {
-  const schedule = { ...generateSchedule(77n), faultsMs: 15_000 };
-  const { schedule: _, ...report } = runSchedule(schedule);
-  const { schedule: __, ...again } = runSchedule(decodeSchedule(encodeSchedule(schedule)));
+test('a fault plan runs deterministically, also after encoding and decoding', { tags: ['slow'] }, () => {
+  const plan = { ...generateFaultPlan(77n), faultsMs: 15_000 };
+  const { plan: _, ...report } = runFaultPlan(plan);
+  const { plan: __, ...again } = runFaultPlan(decodeFaultPlan(encodeFaultPlan(plan)));
   expect(again).toEqual(report);
 });

@@ -1,7 +1,7 @@
 /**
  * A deterministic simulation of a cluster in virtual time: members that run the real node on in-memory disks, clients,
- * and the network between them. A schedule drives it, or a test does so directly. It also simulates the boot checks of
- * `transport/peer/handshake/validate.ts`.
+ * and the network between them. A fault plan drives it, or a test does so directly. It also simulates the boot checks
+ * of `transport/peer/handshake/validate.ts`.
  */
 import { newestDataFormat } from '../../src/base/data-format.ts';
 import { Prng } from '../../src/base/prng.ts';
@@ -18,11 +18,11 @@ import { SimMember } from './cluster/member.ts';
 import { SimMembership } from './cluster/membership.ts';
 import { type Link, Network } from './cluster/network.ts';
 import { Timeline } from './cluster/timeline.ts';
+import type { FaultPlan } from './fault-plan/fault-plan.ts';
 import { Logins } from './faults/auth.ts';
 import { FaultInjector } from './faults/injector.ts';
 import type { Observer, RunContext } from './observer.ts';
 import type { RunHooks } from './report.ts';
-import type { Schedule } from './schedule/schedule.ts';
 
 /** A snapshot in flight. */
 interface SnapshotStream {
@@ -35,7 +35,7 @@ export class Simulation {
   readonly tickMs = 50;
   readonly ticksPerRaftTick = 2;
   readonly electionTicks = 10;
-  readonly schedule: Schedule;
+  readonly plan: FaultPlan;
   readonly timeline: Timeline;
   readonly network: Network;
   readonly observer: Observer;
@@ -68,12 +68,12 @@ export class Simulation {
   /** The resource that each lock protects, by queue. */
   readonly resources = new Map<number, FencedResource>();
 
-  constructor(schedule: Schedule, hooks: Required<Pick<RunHooks, 'observe'>> & RunHooks) {
-    this.schedule = schedule;
-    this.isDamageUnlimited = schedule.profile === 'scorched';
+  constructor(plan: FaultPlan, hooks: Required<Pick<RunHooks, 'observe'>> & RunHooks) {
+    this.plan = plan;
+    this.isDamageUnlimited = plan.profile === 'scorched';
     this.limitsHistory = hooks.limitsHistory;
     this.quotaBytes = hooks.quotaBytes ?? 512 * 1024 * 1024;
-    const { seed, members, voters = members, clients, noise } = schedule;
+    const { seed, members, voters = members, clients, noise } = plan;
     this.timeline = new Timeline(new Prng(seed, 'ties'));
     this.network = new Network(seed, members, clients, noise, this.timeline);
     const { trace } = hooks;
@@ -87,7 +87,7 @@ export class Simulation {
     for (let i = 0; i < members; i++) this.members.push(new SimMember(this, i, log));
     const context: RunContext = {
       seed,
-      profile: schedule.profile,
+      profile: plan.profile,
       members: this.members,
       first: log.entries[0] as Entry,
       electionTimeoutMs: this.electionTimeoutMs,

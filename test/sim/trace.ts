@@ -16,14 +16,15 @@
  *     c4 holds q6 with token 630, found at 661  the lock's key was created at revision 630
  *     HEAL n1,n3                                the faults of these members end
  */
-import { runSchedule } from './run.ts';
-import type { Schedule } from './schedule/schedule.ts';
+
+import type { FaultPlan } from './fault-plan/fault-plan.ts';
+import { runFaultPlan } from './run.ts';
 
 /** Older lines are dropped, because the relevant ones are near the failure. */
 const linesMax = 20_000;
 
-/** Runs the schedule and returns its trace, up to the failure if there is one. */
-export function traceSchedule(schedule: Schedule): readonly string[] {
+/** Runs the fault plan and returns its trace, up to the failure if there is one. */
+export function traceFaultPlan(plan: FaultPlan): readonly string[] {
   const lines: string[] = [];
   const add = (line: string): void => {
     lines.push(line);
@@ -31,7 +32,7 @@ export function traceSchedule(schedule: Schedule): readonly string[] {
   };
   try {
     const trace = (atMs: number, member: number, text: string): void => add(traceLine(atMs, member, text));
-    const report = runSchedule(schedule, { trace });
+    const report = runFaultPlan(plan, { trace });
     add(traceLine(report.simulatedMs, -1, 'END every check passed'));
   } catch (error) {
     add(`FAILED ${error instanceof Error ? error.message : String(error)}`);

@@ -13,8 +13,8 @@ import {
 } from '../../../src/core/state/lock/queue.ts';
 import type { Command, LeaseId, Txn } from '../../../src/core/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';
+import type { ClientOp } from '../fault-plan/fault-plan.ts';
 import type { CallRecord, LockRecord } from '../history.ts';
-import type { ClientOp } from '../schedule/schedule.ts';
 import type { Simulation } from '../simulation.ts';
 import { LockWait, type LockWaitResult } from './lock-wait.ts';
 
@@ -56,7 +56,7 @@ class LockClient {
     this.#client = client;
     this.#op = op;
     this.#member = member;
-    this.#prng = new Prng(sim.schedule.seed, `lock ${op.session}`);
+    this.#prng = new Prng(sim.plan.seed, `lock ${op.session}`);
     this.#prefix = queuePrefix(queueName(op.queue));
   }
 

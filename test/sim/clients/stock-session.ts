@@ -33,7 +33,7 @@ export class StockSession {
 
   constructor(sim: Simulation, number: number) {
     this.#sim = sim;
-    this.#prng = new Prng(sim.schedule.seed, `session ${number}`);
+    this.#prng = new Prng(sim.plan.seed, `session ${number}`);
     this.#id = 5_000_000n + BigInt(number);
   }
 

@@ -7,8 +7,8 @@ import { eventBytes } from '../../../src/core/state/watch/hub.ts';
 import type { Watcher } from '../../../src/core/state/watch/watcher.ts';
 import { type EventView, toEventViews } from '../../../src/core/store/mvcc/events.ts';
 import type { SimMember } from '../cluster/member.ts';
+import type { ClientOp } from '../fault-plan/fault-plan.ts';
 import type { WatchRecord } from '../history.ts';
-import type { ClientOp } from '../schedule/schedule.ts';
 import type { Simulation } from '../simulation.ts';
 import { keyBytes, rangeEndBytes } from './workload.ts';
 

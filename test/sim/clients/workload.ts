@@ -1,6 +1,6 @@
 /**
- * Turns the operations of a schedule into calls with concrete IDs, keys and values. It also renews leases, including as
- * a faulty holder that stops, pauses or sends duplicates. It tracks the lease slots and the last seen value of each
+ * Turns the operations of a fault plan into calls with concrete IDs, keys and values. It also renews leases, including
+ * as a faulty holder that stops, pauses or sends duplicates. It tracks the lease slots and the last seen value of each
  * key.
  */
 import { Prng } from '../../../src/base/prng.ts';
@@ -8,8 +8,17 @@ import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../src/core
 import type { KeyValue, Result } from '../../../src/core/store/commands/outcome.ts';
 import { defaultRange } from '../../../src/core/store/mvcc/range.ts';
 import type { SimMember } from '../cluster/member.ts';
+import type {
+  ClientOp,
+  KeyCompare,
+  KeyPut,
+  KeyRange,
+  Op,
+  Renewal,
+  TxnPart,
+  TxnSpec,
+} from '../fault-plan/fault-plan.ts';
 import type { CallRecord, ClientCall } from '../history.ts';
-import type { ClientOp, KeyCompare, KeyPut, KeyRange, Op, Renewal, TxnPart, TxnSpec } from '../schedule/schedule.ts';
 import type { Simulation } from '../simulation.ts';
 import { startLockClient } from './lock-client.ts';
 import { openWatch } from './watch-client.ts';
@@ -54,7 +63,7 @@ export class Workload {
 
   constructor(sim: Simulation) {
     this.#sim = sim;
-    const { seed, clients } = sim.schedule;
+    const { seed, clients } = sim.plan;
     this.#prngs = Array.from({ length: clients }, (_, i) => new Prng(seed, `client c${i + 1}`));
   }
 
@@ -65,7 +74,7 @@ export class Workload {
   // ── operations ──
 
   #scheduleNext(): void {
-    const op = this.#sim.schedule.ops[this.#nextOp];
+    const op = this.#sim.plan.ops[this.#nextOp];
     if (op === undefined) return;
     this.#sim.timeline.after(op.atMs - this.#sim.nowMs, () => {
       this.#nextOp++;
@@ -75,8 +84,8 @@ export class Workload {
   }
 
   #execute({ client: number, member: index, op }: Op): void {
-    const { members, schedule } = this.#sim;
-    const client = number % schedule.clients;
+    const { members, plan } = this.#sim;
+    const client = number % plan.clients;
     const member = this.#runningMember(index % members.length);
     if (op.type === 'grant') {
       this.#grant(client, member, op);

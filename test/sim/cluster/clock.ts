@@ -4,7 +4,7 @@
  * the same on every machine.
  */
 import type { Prng } from '../../../src/base/prng.ts';
-import type { Noise } from '../schedule/schedule.ts';
+import type { Noise } from '../fault-plan/fault-plan.ts';
 
 /** Scales the rate deviation, so that rounding never takes a clock out of its bound. */
 const roundingMargin = 0.999;

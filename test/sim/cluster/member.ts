@@ -8,9 +8,9 @@ import type { Input } from '../../../src/core/node/input.ts';
 import { Node } from '../../../src/core/node/node.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
 import type { Index, MemberId, WriteGroup } from '../../../src/core/raft/entry.ts';
+import { startUnixUs } from '../fault-plan/generate-faults.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { DurableLog, ObservedMember } from '../observer.ts';
-import { startUnixUs } from '../schedule/generate-faults.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { Clock } from './clock.ts';
@@ -88,7 +88,7 @@ export class SimMember implements ObservedMember {
     this.index = index;
     this.id = BigInt(index + 1);
     this.name = `n${index + 1}`;
-    const { seed, noise, members, voters = members } = sim.schedule;
+    const { seed, noise, members, voters = members } = sim.plan;
     this.hasJoined = index < voters;
     this.clock = new Clock(new Prng(seed, `clock ${this.name}`), noise);
     this.messageRate = new MessageRateCheck(noise);
@@ -167,7 +167,7 @@ export class SimMember implements ObservedMember {
     this.expectedTruncation = undefined;
     const { sim } = this;
     const { boot } = this;
-    const stepPrng = new Prng(sim.schedule.seed, `steps ${this.name} ${boot}`);
+    const stepPrng = new Prng(sim.plan.seed, `steps ${this.name} ${boot}`);
     this.node = new Node(
       {
         member: this.id,
@@ -175,19 +175,19 @@ export class SimMember implements ObservedMember {
         tickMs: sim.tickMs,
         ticksPerRaftTick: sim.ticksPerRaftTick,
         electionTicks: sim.electionTicks,
-        seed: new Prng(sim.schedule.seed, `node ${this.name} ${boot}`).uint64(),
+        seed: new Prng(sim.plan.seed, `node ${this.name} ${boot}`).uint64(),
         quotaBytes: sim.quotaBytes,
         limitsHistory: sim.limitsHistory,
-        logTrailingEntriesMax: sim.schedule.noise.logTailEntriesMax,
-        appendBytesMax: sim.schedule.noise.appendBytesMax,
+        logTrailingEntriesMax: sim.plan.noise.logTailEntriesMax,
+        appendBytesMax: sim.plan.noise.appendBytesMax,
         // Half of the runs detect bit flips by recomputing the digest, and the others by comparing it with peers.
-        ...(sim.schedule.seed % 2n === 0n ? { memoryCheck: { intervalMs: 2_000, versionsMax: 10 } } : {}),
+        ...(sim.plan.seed % 2n === 0n ? { memoryCheck: { intervalMs: 2_000, versionsMax: 10 } } : {}),
         // Half of the runs apply commands and serve reads in the smallest possible steps.
-        ...((sim.schedule.seed >> 1n) % 2n === 0n || sim.schedule.faults.some(({ kind }) => kind === 'slowApply')
+        ...((sim.plan.seed >> 1n) % 2n === 0n || sim.plan.faults.some(({ kind }) => kind === 'slowApply')
           ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
         // In runs with large revisions, every leader moves up to the true time. The hosts' clocks are days apart.
-        ...(sim.schedule.faults.some(({ kind }) => kind === 'bump')
+        ...(sim.plan.faults.some(({ kind }) => kind === 'bump')
           ? {
               wallMs: () => startUnixUs / 1_000 + sim.timeline.nowMs,
               revisions: { startsAtClock: false, isCopy: () => false },

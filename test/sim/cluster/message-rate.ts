@@ -3,7 +3,7 @@
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/core/node/peer-message.ts';
-import type { Noise } from '../schedule/schedule.ts';
+import type { Noise } from '../fault-plan/fault-plan.ts';
 import { Violation } from '../violation.ts';
 
 /** A member normally sends a few messages per turn, and runs about one turn per input. */

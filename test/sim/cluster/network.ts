@@ -4,10 +4,10 @@
  * arrives.
  */
 import { Prng } from '../../../src/base/prng.ts';
-import type { Noise } from '../schedule/schedule.ts';
+import type { Noise } from '../fault-plan/fault-plan.ts';
 import type { Timeline } from './timeline.ts';
 
-/** Overrides the schedule's background noise. */
+/** Overrides the fault plan's background noise. */
 export interface LinkQuality {
   readonly loss: number;
   readonly duplicate: number;

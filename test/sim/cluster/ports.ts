@@ -73,7 +73,7 @@ export function createPorts(member: SimMember, boot: number): Ports {
 
 function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
   const { disks, sim } = member;
-  const { diskMsMin, diskMsMax, diskSlowChance, diskSlowMsMax } = sim.schedule.noise;
+  const { diskMsMin, diskMsMax, diskSlowChance, diskSlowMsMax } = sim.plan.noise;
   sim.observer.written(group, member);
   const { segment } = disks.wal;
   disks.writeLog(group, (error) => {
@@ -86,7 +86,7 @@ function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
   let latencyMs = diskMsMin + (diskMsMax - diskMsMin) * member.prng.unit();
   if (diskSlowChance > 0 && member.prng.chance(diskSlowChance)) latencyMs += diskSlowMsMax * member.prng.unit();
   if (member.diskSlowMs > 0) latencyMs += member.diskSlowMinMs + member.diskSlowMs * member.prng.unit();
-  latencyMs += sim.schedule.noise.memberDelays?.[Number(member.id) - 1]?.diskMs ?? 0;
+  latencyMs += sim.plan.noise.memberDelays?.[Number(member.id) - 1]?.diskMs ?? 0;
   // These failpoints trigger halfway through the write.
   const rollsOver = disks.wal.segment > segment;
   member.later(boot, latencyMs * 0.5, () => {
@@ -190,7 +190,7 @@ export function checkLogTruncated(member: SimMember): void {
   const { backendIndex, retainsLog, raft } = node.status();
   if (backendIndex < expectedTruncation) return;
   member.expectedTruncation = undefined;
-  if (!retainsLog && raft.base.index < expectedTruncation - sim.schedule.noise.logTailEntriesMax) {
+  if (!retainsLog && raft.base.index < expectedTruncation - sim.plan.noise.logTailEntriesMax) {
     throw new Violation(
       'V6',
       `${name} keeps its log from ${raft.base.index} on, although its backend is at ${expectedTruncation}`,

@@ -1,10 +1,10 @@
 /**
- * Injects the faults of a schedule: resolves their targets, starts and ends them, and heals the cluster for the
+ * Injects the faults of a fault plan: resolves their targets, starts and ends them, and heals the cluster for the
  * liveness phase. The other files in this folder implement the fault kinds.
  */
 import { Prng } from '../../../src/base/prng.ts';
 import type { SimMember } from '../cluster/member.ts';
-import type { Fault } from '../schedule/schedule.ts';
+import type { Fault } from '../fault-plan/fault-plan.ts';
 import type { Simulation } from '../simulation.ts';
 import { authFaults } from './auth.ts';
 import { diskFaults } from './disk.ts';
@@ -64,7 +64,7 @@ export class FaultInjector {
   inject(fault: Fault): void {
     const sim = this.#sim;
     if (this.#healed) return;
-    const prng = new Prng(sim.schedule.seed, `fault ${fault.kind} ${fault.atMs}`);
+    const prng = new Prng(sim.plan.seed, `fault ${fault.kind} ${fault.atMs}`);
     for (const member of this.#targets(fault)) this.#injectInto(fault, member, prng);
   }
 
@@ -91,8 +91,8 @@ export class FaultInjector {
   }
 
   #scheduleNext(): void {
-    const { schedule, timeline } = this.#sim;
-    const fault = schedule.faults[this.#next];
+    const { plan, timeline } = this.#sim;
+    const fault = plan.faults[this.#next];
     if (fault === undefined) return;
     timeline.after(fault.atMs - timeline.nowMs, () => {
       this.#next++;

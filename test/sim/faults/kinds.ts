@@ -1,5 +1,5 @@
 /**
- * Lists all fault kinds with their effects and parameters. The names are stored in schedules and seed random streams,
+ * Lists all fault kinds with their effects and parameters. The names are stored in fault plans and seed random streams,
  * so they cannot change. In them, `image` means the backend.
  */
 export const faultKinds = [

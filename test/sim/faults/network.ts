@@ -137,7 +137,7 @@ function sideOf(ctx: FaultContext, index: number): number {
 }
 
 function quality(ctx: FaultContext): { loss: number; duplicate: number; delayMsMax: number } {
-  const { noise } = ctx.sim.schedule;
+  const { noise } = ctx.sim.plan;
   return {
     loss: ctx.param('loss', noise.loss * 100) / 100,
     duplicate: ctx.param('duplicate', noise.duplicate * 100) / 100,

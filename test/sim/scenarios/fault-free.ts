@@ -4,8 +4,8 @@
  */
 
 import { appendBytesMax } from '../../../src/base/limits.ts';
+import type { FaultPlan, Noise } from '../fault-plan/fault-plan.ts';
 import { allChecks } from '../run.ts';
-import type { Noise, Schedule } from '../schedule/schedule.ts';
 import { Simulation } from '../simulation.ts';
 
 export const minimalNoise: Noise = {
@@ -25,7 +25,7 @@ export const minimalNoise: Noise = {
   appendBytesMax,
 };
 
-export function emptySchedule(seed: bigint, members: number, noise: Partial<Noise> = {}): Schedule {
+export function emptyFaultPlan(seed: bigint, members: number, noise: Partial<Noise> = {}): FaultPlan {
   return {
     format: 1,
     seed,
@@ -42,5 +42,5 @@ export function emptySchedule(seed: bigint, members: number, noise: Partial<Nois
 
 /** Returns a simulation at time 0, whose members have just started. */
 export function createFaultFreeSim(seed: bigint, members: number, noise: Partial<Noise> = {}): Simulation {
-  return new Simulation(emptySchedule(seed, members, noise), { observe: allChecks });
+  return new Simulation(emptyFaultPlan(seed, members, noise), { observe: allChecks });
 }

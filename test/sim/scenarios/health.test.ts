@@ -1,7 +1,7 @@
 /** Tests how members detect and handle partial failures (V13). */
 import { expect, test } from 'vitest';
-import { runSchedule } from '../run.ts';
-import { generateSchedule } from '../schedule/generate.ts';
+import { generateFaultPlan } from '../fault-plan/generate.ts';
+import { runFaultPlan } from '../run.ts';
 import {
   congest,
   congestedLeaderStepsDown,
@@ -135,6 +135,6 @@ test('every member reports a slow disk and a hung disk', () => {
 
 test('stock clients keep their leases beside one faulty member', { tags: ['slow'] }, () => {
   for (let seed = 0n; seed < 12n; seed++) {
-    expect(runSchedule(generateSchedule(seed, 'degraded')).callCount).toBeGreaterThan(300);
+    expect(runFaultPlan(generateFaultPlan(seed, 'degraded')).callCount).toBeGreaterThan(300);
   }
 });

@@ -9,7 +9,7 @@ import type { SimMember } from '../cluster/member.ts';
 import { allChecks } from '../run.ts';
 import { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
-import { emptySchedule } from './fault-free.ts';
+import { emptyFaultPlan } from './fault-free.ts';
 import { callAndWait, put } from './steps.ts';
 
 /** Starts three voters and one spare machine, and waits for a leader. */
@@ -19,7 +19,7 @@ function startWithSpare(seed: number): {
   others: [SimMember, SimMember];
   added: SimMember;
 } {
-  const sim = new Simulation({ ...emptySchedule(BigInt(seed), 4), voters: 3 }, { observe: allChecks });
+  const sim = new Simulation({ ...emptyFaultPlan(BigInt(seed), 4), voters: 3 }, { observe: allChecks });
   if (!sim.runUntil(() => sim.leader?.node?.raft.ownTermCommitted === true, 10_000)) {
     throw new Violation('V1', 'no leader in a healthy cluster');
   }

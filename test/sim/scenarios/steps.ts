@@ -2,8 +2,8 @@
 import type { Range } from '../../../src/core/store/commands/command.ts';
 import { defaultRange as plainRange } from '../../../src/core/store/mvcc/range.ts';
 import type { SimMember } from '../cluster/member.ts';
+import type { Noise } from '../fault-plan/fault-plan.ts';
 import type { CallRecord, ClientCall } from '../history.ts';
-import type { Noise } from '../schedule/schedule.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { createFaultFreeSim } from './fault-free.ts';

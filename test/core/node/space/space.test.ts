@@ -6,15 +6,15 @@ import { describe, expect, test } from 'vitest';
 import type { ClientLeaseResponse, ProposalResponse } from '../../../../src/core/node/requests/response.ts';
 import type { AlarmKind, Command } from '../../../../src/core/store/commands/command.ts';
 import type { SimMember } from '../../../sim/cluster/member.ts';
-import { allChecks, runSchedule } from '../../../sim/run.ts';
-import { emptySchedule } from '../../../sim/scenarios/fault-free.ts';
-import { generateSchedule } from '../../../sim/schedule/generate.ts';
+import { generateFaultPlan } from '../../../sim/fault-plan/generate.ts';
+import { allChecks, runFaultPlan } from '../../../sim/run.ts';
+import { emptyFaultPlan } from '../../../sim/scenarios/fault-free.ts';
 import { Simulation } from '../../../sim/simulation.ts';
 import { setUp } from '../../state/auth/fixture.ts';
 import { put } from '../../state/support/commands.ts';
 
 function startCluster(members: number, quotaBytes?: number, limitsHistory = true): Simulation {
-  const sim = new Simulation(emptySchedule(5n, members), { observe: allChecks, quotaBytes, limitsHistory });
+  const sim = new Simulation(emptyFaultPlan(5n, members), { observe: allChecks, quotaBytes, limitsHistory });
   expect(sim.runUntil(() => sim.leader?.node?.status().isPrimary === true, 10_000)).toBe(true);
   sim.run(200);
   return sim;
@@ -288,7 +288,7 @@ describe('S12: history', () => {
     (seed) => {
       let compactions = 0;
       const trace = (_atMs, _member, text) => (compactions += Number(text.includes('historyLimit')));
-      runSchedule(generateSchedule(seed, 'disks'), { quotaBytes: 8_000, trace });
+      runFaultPlan(generateFaultPlan(seed, 'disks'), { quotaBytes: 8_000, trace });
       expect(compactions).toBeGreaterThan(0);
     },
   );

@@ -11,7 +11,7 @@ import type { Command } from '../../../../src/core/store/commands/command.ts';
 import type { RangeResult } from '../../../../src/core/store/commands/outcome.ts';
 import { fail } from '../../../sim/checks/fail.ts';
 import { allChecks } from '../../../sim/run.ts';
-import { emptySchedule } from '../../../sim/scenarios/fault-free.ts';
+import { emptyFaultPlan } from '../../../sim/scenarios/fault-free.ts';
 import { Simulation } from '../../../sim/simulation.ts';
 import { del, put, range } from '../../state/support/commands.ts';
 
@@ -39,7 +39,7 @@ export function fillSpace(seed: number): void {
   const kinds = Object.entries(fillers);
   const [kind, filler] = kinds[seed % kinds.length] as (typeof kinds)[number];
   const limitsHistory = Math.floor(seed / kinds.length) % 2 === 0;
-  const sim = new Simulation(emptySchedule(BigInt(seed), 3), { observe: allChecks, quotaBytes, limitsHistory });
+  const sim = new Simulation(emptyFaultPlan(BigInt(seed), 3), { observe: allChecks, quotaBytes, limitsHistory });
   const settle = (): void => {
     sim.runUntil(() => sim.leader?.node?.status().isPrimary === true, 20_000);
     sim.run(1_000);

@@ -1,5 +1,5 @@
 /**
- * Scripts both sides of the announcement of a durable index, in orders that random schedules seldom produce (R7, R8).
+ * Scripts both sides of the announcement of a durable index, in orders that random fault plans seldom produce (R7, R8).
  */
 import type { Index, MemberId, Term } from '../../../../src/core/raft/entry.ts';
 import { Violation } from '../../../sim/violation.ts';

@@ -1,5 +1,5 @@
 /**
- * A schedule describes one run: the cluster, background noise, faults and client operations, with explicit parameters
+ * A fault plan describes one run: the cluster, background noise, faults and client operations, with explicit parameters
  * and times. It is stored as JSON, so it survives unrelated code changes, and its keys must not be renamed. Delays,
  * tie-breaks, disk latencies and election jitter come from labelled random streams derived from `seed`, so removing one
  * fault or operation does not shift the rest.
@@ -7,7 +7,7 @@
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 
-export interface Schedule {
+export interface FaultPlan {
   readonly format: 1;
   /** Root of all noise streams. */
   readonly seed: bigint;
@@ -191,7 +191,7 @@ export interface KeyCompare {
   readonly target: 'version' | 'create' | 'mod' | 'value' | 'lease';
   readonly result: 'equal' | 'greater' | 'less' | 'notEqual';
   readonly key: number;
-  /** As in `KeyRange`. The comparison must hold for every key. Old schedules omit it, which means -1. */
+  /** As in `KeyRange`. The comparison must hold for every key. Old fault plans omit it, which means -1. */
   readonly keyTo?: number;
   readonly off: number;
 }
@@ -210,19 +210,19 @@ export type TxnPart =
   | (KeyRange & { readonly type: 'range' });
 
 /** Encodes JSON with one fault or operation per line, and `seed` as a string. */
-export function encodeSchedule(schedule: Schedule): string {
-  const { faults, ops, ...rest } = schedule;
+export function encodeFaultPlan(plan: FaultPlan): string {
+  const { faults, ops, ...rest } = plan;
   const lines = (items: readonly unknown[]): string =>
     items.length === 0 ? '[]' : `[\n${items.map((item) => `  ${JSON.stringify(item)}`).join(',\n')}\n]`;
-  const header = JSON.stringify({ ...rest, seed: schedule.seed.toString() }, undefined, 1).slice(0, -2);
+  const header = JSON.stringify({ ...rest, seed: plan.seed.toString() }, undefined, 1).slice(0, -2);
   return `${header},\n "faults": ${lines(faults)},\n "ops": ${lines(ops)}\n}\n`;
 }
 
-/** Reverses `encodeSchedule`. Throws if the format is unknown. */
-export function decodeSchedule(text: string): Schedule {
-  const parsed = JSON.parse(text) as Omit<Schedule, 'seed'> & { readonly seed: string };
-  if (parsed.format !== 1) throw new Error(`schedule format ${String(parsed.format)} is not known`);
-  // Old schedules lack `appendBytesMax`, and ran with the production value.
+/** Reverses `encodeFaultPlan`. Throws if the format is unknown. */
+export function decodeFaultPlan(text: string): FaultPlan {
+  const parsed = JSON.parse(text) as Omit<FaultPlan, 'seed'> & { readonly seed: string };
+  if (parsed.format !== 1) throw new Error(`fault plan format ${String(parsed.format)} is not known`);
+  // Old fault plans lack `appendBytesMax`, and ran with the production value.
   const noise = { ...parsed.noise, appendBytesMax: parsed.noise.appendBytesMax ?? appendBytesMax };
   return { ...parsed, noise, seed: BigInt(parsed.seed) };
 }

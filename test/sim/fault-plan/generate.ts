@@ -1,23 +1,23 @@
 /**
- * Generates a schedule from a seed and a profile. Each part uses its own random stream, so changing one generator does
- * not affect the others.
+ * Generates a fault plan from a seed and a profile. Each part uses its own random stream, so changing one generator
+ * does not affect the others.
  */
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
+import type { FaultPlan, Noise } from './fault-plan.ts';
 import { generateDegradedFaults } from './generate-degraded.ts';
 import { generateAuthChanges, generateBumps, generateFaults } from './generate-faults.ts';
 import { generateLeasedOps } from './generate-leased-txns.ts';
 import { generateLockOps } from './generate-locks.ts';
 import { generateOps } from './generate-ops.ts';
 import { getProfile, type Profile } from './profiles.ts';
-import type { Noise, Schedule } from './schedule.ts';
 
 /** How long the load continues after the faults. */
 const loadMs = 10_000;
 /** The last lock client starts this long before the load ends. */
 const locksEndMs = 4_000;
 
-export function generateSchedule(seed: bigint, profileName = 'usual'): Schedule {
+export function generateFaultPlan(seed: bigint, profileName = 'usual'): FaultPlan {
   const profile = getProfile(profileName);
   const stream = (label: string): Prng => new Prng(seed, `draw ${label}`);
   const topology = stream('world');
@@ -31,7 +31,7 @@ export function generateSchedule(seed: bigint, profileName = 'usual'): Schedule 
     ...generateAuthChanges(stream('users'), profile, members),
     ...generateBumps(stream('bumps'), profile, members),
   ];
-  const schedule: Schedule = {
+  const plan: FaultPlan = {
     format: 1,
     seed,
     profile: profileName,
@@ -44,14 +44,14 @@ export function generateSchedule(seed: bigint, profileName = 'usual'): Schedule 
     ops: [...keyOps, ...lockOps, ...leasedOps].sort((a, b) => a.atMs - b.atMs),
     core: generateCore(stream('core'), members),
   };
-  return profile.sessions === undefined ? schedule : withSessions(schedule, profile.sessions, stream('degraded'));
+  return profile.sessions === undefined ? plan : withSessions(plan, profile.sessions, stream('degraded'));
 }
 
 /** A third of these runs have no other clients, because a slow disk goes unnoticed until something is written. */
-function withSessions(schedule: Schedule, sessions: number, prng: Prng): Schedule {
-  const { members, faultsMs, noise, ops } = schedule;
+function withSessions(plan: FaultPlan, sessions: number, prng: Prng): FaultPlan {
+  const { members, faultsMs, noise, ops } = plan;
   return {
-    ...schedule,
+    ...plan,
     sessions,
     ops: prng.chance(1 / 3) ? [] : ops,
     faults: generateDegradedFaults(prng, members, faultsMs),

@@ -4,7 +4,7 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { keyCount } from '../clients/workload.ts';
-import type { KeyCompare, KeyPut, TxnPart, TxnSpec } from './schedule.ts';
+import type { KeyCompare, KeyPut, TxnPart, TxnSpec } from './fault-plan.ts';
 
 /** Lease slots: few enough that ids are granted, revoked and granted again. */
 export const leaseSlots = 48;

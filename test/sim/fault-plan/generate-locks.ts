@@ -3,8 +3,8 @@
  * enough for the linearizability search.
  */
 import type { Prng } from '../../../src/base/prng.ts';
+import type { Op } from './fault-plan.ts';
 import type { Profile } from './profiles.ts';
-import type { Op } from './schedule.ts';
 
 const everyMs = 1_200;
 const queueMs = 7_000;

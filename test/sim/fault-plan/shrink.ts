@@ -1,49 +1,49 @@
 /**
- * Minimizes a failing schedule. It removes fault kinds, single faults, clients, operations and members, and then halves
- * durations and removes noise. A step is kept only if the *same* invariant is violated. Random streams are independent,
- * so the rest of the schedule behaves as before.
+ * Minimizes a failing fault plan. It removes fault kinds, single faults, clients, operations and members, and then
+ * halves durations and removes noise. A step is kept only if the *same* invariant is violated. Random streams are
+ * independent, so the rest of the fault plan behaves as before.
  */
 import { minimalNoise } from '../scenarios/fault-free.ts';
-import type { Fault, Noise, Op, Schedule, Target } from './schedule.ts';
+import type { Fault, FaultPlan, Noise, Op, Target } from './fault-plan.ts';
 
-/** How a schedule fails: which invariant, and when. */
+/** How a fault plan fails: which invariant, and when. */
 export interface FailureSummary {
   readonly invariant: string;
   readonly atMs: number;
 }
 
-/** Runs a schedule. Returns undefined if it passes. */
-export type ScheduleRunner = (schedule: Schedule) => FailureSummary | undefined;
+/** Runs a fault plan. Returns undefined if it passes. */
+export type FaultPlanRunner = (plan: FaultPlan) => FailureSummary | undefined;
 
 export interface ShrinkResult {
-  readonly schedule: Schedule;
+  readonly plan: FaultPlan;
   readonly failure: FailureSummary;
   readonly tries: number;
-  /** Whether time ran out before the schedule was minimal. */
+  /** Whether time ran out before the fault plan was minimal. */
   readonly timedOut: boolean;
 }
 
 /** Shrinks until nothing more can be removed, or until `outOfTime` returns true. */
 export function shrink(
-  schedule: Schedule,
+  plan: FaultPlan,
   failure: FailureSummary,
-  attempt: ScheduleRunner,
+  attempt: FaultPlanRunner,
   outOfTime: () => boolean,
 ): ShrinkResult {
-  const shrinker = new Shrinker(schedule, failure, attempt, outOfTime);
+  const shrinker = new Shrinker(plan, failure, attempt, outOfTime);
   shrinker.run();
-  return { schedule: shrinker.best, failure: shrinker.failure, tries: shrinker.tries, timedOut: outOfTime() };
+  return { plan: shrinker.best, failure: shrinker.failure, tries: shrinker.tries, timedOut: outOfTime() };
 }
 
 class Shrinker {
-  best: Schedule;
+  best: FaultPlan;
   failure: FailureSummary;
   tries = 0;
-  readonly #attempt: ScheduleRunner;
+  readonly #attempt: FaultPlanRunner;
   readonly #outOfTime: () => boolean;
 
-  constructor(schedule: Schedule, failure: FailureSummary, attempt: ScheduleRunner, outOfTime: () => boolean) {
-    this.best = schedule;
+  constructor(plan: FaultPlan, failure: FailureSummary, attempt: FaultPlanRunner, outOfTime: () => boolean) {
+    this.best = plan;
     this.failure = failure;
     this.#attempt = attempt;
     this.#outOfTime = outOfTime;
@@ -69,7 +69,7 @@ class Shrinker {
   }
 
   /** Keeps a candidate if it fails in the same way. */
-  #tryChange(change: Partial<Schedule>): boolean {
+  #tryChange(change: Partial<FaultPlan>): boolean {
     if (this.#outOfTime()) return false;
     this.tries++;
     const candidate = { ...this.best, ...change };
@@ -103,7 +103,7 @@ class Shrinker {
     }
   }
 
-  /** Delta debugging (ddmin): removes ever smaller parts of the list while the schedule still fails. */
+  /** Delta debugging (ddmin): removes ever smaller parts of the list while the fault plan still fails. */
   #removeItems(list: 'faults' | 'ops'): void {
     let pieces = 2;
     while (this.best[list].length > 0 && !this.#outOfTime()) {

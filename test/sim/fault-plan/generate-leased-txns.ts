@@ -4,10 +4,10 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { quietKey } from '../clients/workload.ts';
+import type { ClientOp, Op, TxnLease, TxnPart, TxnSpec } from './fault-plan.ts';
 import { generateRenewal, generateTtl } from './generate-ops.ts';
 import { generatePut, generateTxn, leaseSlots } from './generate-writes.ts';
 import type { Profile } from './profiles.ts';
-import type { ClientOp, Op, TxnLease, TxnPart, TxnSpec } from './schedule.ts';
 
 /** The number of quiet keys, each with its own lease slot. */
 const quietKeyCount = 24;

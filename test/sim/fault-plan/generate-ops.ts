@@ -1,9 +1,9 @@
 /** Generates client operations: a dense mix on a few keys and lease slots, so that they conflict. */
 import type { Prng } from '../../../src/base/prng.ts';
 import { keyCount } from '../clients/workload.ts';
+import type { ClientOp, KeyRange, Op, Renewal } from './fault-plan.ts';
 import { generatePut, generateTxn, leaseSlots } from './generate-writes.ts';
 import type { Profile } from './profiles.ts';
-import type { ClientOp, KeyRange, Op, Renewal } from './schedule.ts';
 
 export function generateOps(prng: Prng, profile: Profile, members: number, untilMs: number): Op[] {
   const ops: Op[] = [];

@@ -4,8 +4,8 @@
 import type { Prng } from '../../../src/base/prng.ts';
 import { joiningSteps } from '../cluster/join.ts';
 import type { FaultKind } from '../faults/kinds.ts';
+import type { Fault, Target } from './fault-plan.ts';
 import type { Profile } from './profiles.ts';
-import type { Fault, Target } from './schedule.ts';
 
 /** The interval between faults is capped so that a run has about this many or more. */
 const faultsMin = 40;

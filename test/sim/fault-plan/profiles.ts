@@ -33,7 +33,7 @@ export interface Profile {
   readonly leaseShare: number;
   /** The mean interval between additional operations on leases that txns create. By default there are none. */
   readonly leasedEveryMs?: number;
-  /** As in `Schedule`. With sessions, `generateDegradedFaults` supplies the faults. */
+  /** As in `FaultPlan`. With sessions, `generateDegradedFaults` supplies the faults. */
   readonly sessions?: number;
 }
 

@@ -1,11 +1,11 @@
-/** Tests the encoding of schedules and the classification of failures. */
+/** Tests the encoding of fault plans and the classification of failures. */
 import { expect, test } from 'vitest';
 import { AssertionFailure } from '../../../src/base/assert.ts';
 import { Failure } from '../report.ts';
 import { Violation } from '../violation.ts';
-import { decodeSchedule, encodeSchedule, type Schedule } from './schedule.ts';
+import { decodeFaultPlan, encodeFaultPlan, type FaultPlan } from './fault-plan.ts';
 
-const schedule: Schedule = {
+const plan: FaultPlan = {
   format: 1,
   seed: 0xfedc_ba98_7654_3210n,
   profile: 'usual',
@@ -33,15 +33,15 @@ const schedule: Schedule = {
   core: [0, 2],
 };
 
-test('a schedule round-trips through JSON', () => {
-  const text = encodeSchedule(schedule);
-  expect(decodeSchedule(text)).toEqual(schedule);
+test('a fault plan round-trips through JSON', () => {
+  const text = encodeFaultPlan(plan);
+  expect(decodeFaultPlan(text)).toEqual(plan);
   expect(text.split('\n').filter((line) => line.includes('"atMs"')).length).toBe(2);
-  expect(() => decodeSchedule(text.replace('"format": 1', '"format": 2'))).toThrow('format 2');
+  expect(() => decodeFaultPlan(text.replace('"format": 1', '"format": 2'))).toThrow('format 2');
 });
 
 test('a failure names the invariant', () => {
-  expect(new Failure(schedule, 5, new Violation('L1', 'too early')).invariant).toBe('L1');
-  expect(new Failure(schedule, 5, new AssertionFailure('R9: next > match')).invariant).toBe('assert R9');
-  expect(new Failure(schedule, 5, new Error('what')).invariant).toBe('crash');
+  expect(new Failure(plan, 5, new Violation('L1', 'too early')).invariant).toBe('L1');
+  expect(new Failure(plan, 5, new AssertionFailure('R9: next > match')).invariant).toBe('assert R9');
+  expect(new Failure(plan, 5, new Error('what')).invariant).toBe('crash');
 });

@@ -4,7 +4,7 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { FaultKind } from '../faults/kinds.ts';
-import type { Fault } from './schedule.ts';
+import type { Fault } from './fault-plan.ts';
 
 /** Before the first episode, the cluster starts and the sessions begin. */
 const firstEpisodeMs = 5_000;
