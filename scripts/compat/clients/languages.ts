@@ -58,7 +58,7 @@ function python(
 }
 
 /** As in `pom.xml`. */
-export const jetcdVersion = '0.8.8';
+export const jetcdVersion = '0.8.7';
 
 export async function jetcdProgram(mainClass: string): Promise<Program> {
   const goals = ['compile', 'dependency:copy-dependencies', '-DoutputDirectory=target/lib'];
