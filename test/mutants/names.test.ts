@@ -4,7 +4,7 @@
  * @module-tag extended
  */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
@@ -44,7 +44,7 @@ class Compiler {
   }
 
   /** Returns the unknown-name errors of these files, given as contents by path. */
-  findErrors(files: ReadonlyMap<string, string>): readonly string[] {
+  findErrors(files: ReadonlyMap<string, string>) {
     const paths = [...files].map(([file, text]) => [join(root, file), text] as const);
     const touch = (path: string): unknown => this.#versions.set(path, (this.#versions.get(path) ?? 0) + 1);
     for (const [path, text] of paths) {
@@ -58,7 +58,10 @@ class Compiler {
     }
     return found
       .filter(({ code }) => unknownNames.includes(code))
-      .map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, ' '));
+      .map(({ file, messageText }) => ({
+        file: relative(root, file.fileName).replaceAll(sep, '/'),
+        text: ts.flattenDiagnosticMessageText(messageText, ' '),
+      }));
   }
 }
 
@@ -81,10 +84,13 @@ function groupMutants(): { readonly ids: string[]; readonly files: Map<string, s
 test('no mutant uses an unknown name', () => {
   const compiler = new Compiler();
   const broken = groupMutants().flatMap(({ ids, files }) =>
-    compiler.findErrors(files).map((error) => `one of ${ids.join(' ')}: ${error}`),
+    compiler.findErrors(files).map(({ file, text }) => {
+      const mutant = mutants.find(({ id, edits }) => ids.includes(id) && edits.some((edit) => edit.file === file));
+      return `${mutant?.id} in ${file}: ${text}`;
+    }),
   );
   expect(broken).toEqual([]);
   expect(compiler.findErrors(new Map([['src/base/prng.ts', 'export const x = nothing;']]))).toEqual([
-    "Cannot find name 'nothing'.",
+    { file: 'src/base/prng.ts', text: "Cannot find name 'nothing'." },
   ]);
 });

@@ -160,7 +160,7 @@ export const lockMutants: readonly Mutant[] = [
       edit(
         httpService,
         "write(member, leaveCommand(key, token), 'txn'",
-        "write(member, ((prefix) => { const [kv] = member.state.range({ ...defaultRange(prefix, Buffer.concat([prefix, Buffer.from('~')])), limit: 1, sortOrder: 'ascend', sortTarget: 'create' }).kvs; return leaveCommand(kv?.key ?? key, kv?.createRevision ?? token); })(key.subarray(0, key.lastIndexOf(47) + 1)), 'txn'",
+        "write(member, ((prefix) => { const [kv] = (member.state.range({ ...defaultRange(prefix, Buffer.concat([prefix, Buffer.from('~')])), limit: 1, sortOrder: 'ascend', sortTarget: 'create' }) as any).kvs; return leaveCommand(kv?.key ?? key, kv?.createRevision ?? token); })(key.subarray(0, key.lastIndexOf(47) + 1)), 'txn'",
       ),
     ],
     caughtBy: ['F6', 'L1'],

@@ -191,7 +191,7 @@ export const onceMutants: readonly Mutant[] = [
     'J32',
     'a new process on the host of a crash keeps its turn',
     ['V21'],
-    edit(standing, 'run.host === host && run.result !==', 'false && run.result !=='),
+    edit(standing, 'hasFailedOnHost ? ', 'false ? '),
     edit(standing, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
   ),
   operationMutant(
@@ -234,13 +234,13 @@ export const onceMutants: readonly Mutant[] = [
     'J38',
     "an operator's run that has failed counts as a success",
     ['F17'],
-    edit(control, "run?.result === 'succeeded') return run;", 'run !== undefined) return run;'),
+    edit(control, "run?.result === 'succeeded') return run;", 'Boolean(run)) return run;'),
   ),
   operationMutant(
     'J39',
     'a recorded start that never ran is not reported',
     ['V18'],
-    edit(schedule, "plan.type === 'run' && isLost &&", 'false &&'),
+    edit(schedule, "plan.type === 'run' && isLost &&", "plan.type === 'run' && Boolean(false) && isLost &&"),
   ),
   operationMutant(
     'J40',
