@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { createRequire } from 'node:module';
 import { userInfo } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, isAbsolute, join } from 'node:path';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 
@@ -81,14 +81,20 @@ function attempt<T>(action: () => T): T | undefined {
 
 /** The cache is executed, so it must not be in a folder of another user, whose variables `sudo -E` passes on. */
 function openFolder(): string | undefined {
-  const chosen = process.env['XDG_CACHE_HOME'];
+  const { XDG_CACHE_HOME: chosen, HOME: home } = process.env;
   // Tools that trace a deployment would evaluate a direct call of `userInfo`, and copy the whole folder.
-  const home = attempt(() => userInfo().homedir);
-  const parent = chosen && attempt(() => isPrivate(statSync(chosen))) ? chosen : home && join(home, '.cache');
+  const ownHome = attempt(() => userInfo().homedir);
+  const named = [chosen, home && join(home, '.cache')].find((path) => path && attempt(() => isPrivatePath(path)));
+  const parent = named ?? (ownHome && join(ownHome, '.cache'));
   if (!parent) return undefined;
   const folder = join(parent, 'leasehold', 'code');
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   return isPrivate(statSync(folder)) ? folder : undefined;
+}
+
+/** A folder that does not exist yet is judged by the one in which it would be created. */
+function isPrivatePath(path: string): boolean {
+  return isAbsolute(path) && isPrivate(statSync(path, { throwIfNoEntry: false }) ?? statSync(dirname(path)));
 }
 
 /** Whether only this user can write to it. Windows reports no owner, and keeps a user's profile private. */

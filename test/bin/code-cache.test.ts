@@ -141,15 +141,19 @@ test('a program runs, and leaves no file, if there is no room for the cache', ()
   expect(readdirSync(user.cacheFolder)).toEqual([]);
 });
 
-test('XDG_CACHE_HOME moves the cache, unless others can write there', () => {
+test.each([
+  ['XDG_CACHE_HOME', '.', 'leasehold/code'],
+  ['XDG_CACHE_HOME', 'new', 'new/leasehold/code'],
+  ['HOME', '.', '.cache/leasehold/code'],
+])('%s=%s moves the cache to %s, unless others can write there', (variable, value, expected) => {
   const folder = tempDir();
-  user.env['XDG_CACHE_HOME'] = folder;
+  user.env[variable] = join(folder, value);
   chmodSync(folder, 0o777);
   version();
   expect([readdirSync(folder), readdirSync(user.cacheFolder).length]).toEqual([[], 1]);
   chmodSync(folder, 0o755);
   version();
-  expect(readdirSync(join(folder, 'leasehold/code'))).toHaveLength(1);
+  expect(readdirSync(join(folder, expected))).toHaveLength(1);
 });
 
 test('NODE_DISABLE_COMPILE_CACHE turns the cache off', () => {
