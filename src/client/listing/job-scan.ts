@@ -41,11 +41,13 @@ export class JobScan extends KeyScan {
 
   /**
    * The jobs whose namespace and name together spell `fullName`. The namespace is then a prefix of that, so trying each
-   * prefix finds them without reading the names of all keys, of which there may be millions.
+   * prefix finds them without reading the names of all keys, of which there may be millions. Only namespaces that
+   * begin with `outer` are tried.
    */
-  async readJobsNamed(fullName: string): Promise<JobInfo[]> {
+  async readJobsNamed(fullName: string, outer: string): Promise<JobInfo[]> {
     const characters = [...fullName];
-    const namespaces = characters.map((_, length) => characters.slice(0, length).join(''));
+    const prefixes = characters.map((_, length) => characters.slice(0, length).join(''));
+    const namespaces = prefixes.filter((prefix) => prefix.startsWith(outer));
     const found = await Promise.all(namespaces.map((namespace) => this.readJobs([namespace], fullName)));
     return found.flat().filter(({ namespace, name }) => namespace + name === fullName);
   }

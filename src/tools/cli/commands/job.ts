@@ -163,7 +163,10 @@ async function findJob(context: Context, command: string, { withSchedule = false
   const shownAs = (text: string): readonly JobInfo[] =>
     all.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
   const inNamespace = shownAs(context.values.text('namespace') + name);
-  const [job, other] = inNamespace.length > 0 ? inNamespace : shownAs(name);
+  const matches = inNamespace.length > 0 ? inNamespace : shownAs(name);
+  // "a/" with "b/c" and "a/b/" with "c" are shown alike. Then --namespace selects one.
+  const exact = matches.filter(({ namespace }) => namespace === context.values.text('namespace'));
+  const [job, other] = context.values.isGiven('namespace') && exact.length > 0 ? exact : matches;
   const quoted = escapeControls(JSON.stringify(name));
   if (job === undefined) {
     const namespace = escapeControls(context.values.text('namespace'));

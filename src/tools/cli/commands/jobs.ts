@@ -47,6 +47,9 @@ leader, it shows one member's local copy. See docs/develop/jobs.md.`,
     const hiddenLength = context.values.isGiven('namespace') ? 0 : context.values.text('namespace').length;
     const shown = found.map((job) => ({ ...job, namespace: job.namespace.slice(hiddenLength) }));
     const rows = shown.flatMap((job) => (showsRuns ? runRows(job) : [jobRow(job, nowMs, formatDuration)]));
+    if (found.length === 0 && prefix === '' && context.values.isGiven('namespace') && context.output.isSimple) {
+      context.sink.err('no job is in exactly this namespace; omit --namespace to include those within it\n');
+    }
     context.output.rows({
       simple: () => alignColumns([titles, ...rows], { leftAligned: titles.length }).map((line) => `${line}\n`),
       table: () => formatTable(titles, rows),
@@ -113,11 +116,13 @@ async function readJobs(context: Context, prefix: string, isLocal: boolean): Pro
 /** Returns at least the jobs that the list shows as `name`, with or without the caller's namespace before it. */
 export async function readJobsShownAs(context: Context, name: string): Promise<readonly JobInfo[]> {
   // The list shows a control character as an escape, so a name with a backslash may differ from the job's keys.
-  if (context.values.isGiven('namespace') || name.includes('\\')) return (await readJobs(context, '', false)).found;
+  if (name.includes('\\')) return (await readJobs(context, '', false)).found;
   const scan = new JobScan(await openKeySource(context, false));
-  const fullNames = new Set([context.values.text('namespace') + name, name]);
+  const namespace = context.values.text('namespace');
+  const outer = context.values.isGiven('namespace') ? namespace : '';
+  const fullNames = new Set([namespace + name, name]);
   try {
-    return (await Promise.all([...fullNames].map((each) => scan.readJobsNamed(each)))).flat();
+    return (await Promise.all([...fullNames].map((each) => scan.readJobsNamed(each, outer)))).flat();
   } catch (error) {
     throw explainDenial(error);
   }

@@ -89,6 +89,19 @@ test('a name is accepted as the list shows it, also beside --namespace', async (
   expect(await rows('jobs shown/')).toEqual([]);
 });
 
+test('--namespace finds a job in a namespace within it, and selects among jobs that are shown alike', async () => {
+  await using outer = connect('nest/');
+  await using inner = connect('nest/eu-');
+  await abandon(inner, 'vat');
+  expect(await leasectl('job show eu-vat --namespace=nest/')).toMatchObject({ code: 0 });
+  expect((await leasectl('jobs --namespace=nest/')).err).toContain('omit --namespace');
+  await abandon(outer, 'eu-vat');
+  expect((await leasectl('unschedule nest/eu-vat')).err).toContain('give --namespace');
+  expect(await leasectl('unschedule eu-vat --namespace=nest/')).toMatchObject({ code: 0 });
+  expect(await names('jobs --namespace=nest/eu-')).toEqual(['nest/eu-vat']);
+  expect(await leasectl('unschedule vat --namespace=nest/eu-')).toMatchObject({ code: 0 });
+});
+
 test('a job that came back too late shows what it missed', async () => {
   await abandon(host.client, 'late');
   await using _ = await host.client.schedule('late', { cron: '@yearly', catchUp: 0, onError: () => {} }, () => {});
