@@ -8,13 +8,13 @@ import { Client, LeaseError, type Term } from 'leasehold/client';
 
 const help = `node examples/cron-leader.ts [flags]
   Start several instances and kill the leader: another one takes over.
-  --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --name NAME               name of this instance (its process id)
   --every MS                interval between runs (1000)
   --ttl DURATION            time until a dead leader is replaced (3s)`;
 
 const flags = {
-  endpoints: { type: 'string', default: '127.0.0.1:2379' },
+  endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
   name: { type: 'string', default: String(process.pid) },
   every: { type: 'string', default: '1000' },
   ttl: { type: 'string', default: '3s' },

@@ -13,7 +13,7 @@ const help = `node examples/fenced-lock.ts database|write [flags]
   database   keeps one value in memory; rejects writes with a token older than one it has seen
   write      acquires the lock, optionally pauses, and writes
   --database URL            write: URL of the database
-  --endpoints HOST:PORT,…   write: members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   write: members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --name NAME               write: the value to write (its process id)
   --ttl DURATION            write: time until the lock of a dead process expires (2s)
   --pause MS                write: pause while holding the lock, like a long garbage collection (0)
@@ -21,7 +21,7 @@ const help = `node examples/fenced-lock.ts database|write [flags]
 
 const flags = {
   database: { type: 'string', default: '' },
-  endpoints: { type: 'string', default: '127.0.0.1:2379' },
+  endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
   name: { type: 'string', default: String(process.pid) },
   ttl: { type: 'string', default: '2s' },
   pause: { type: 'string', default: '0' },

@@ -8,13 +8,13 @@ import { Client, LeaseError } from 'leasehold/client';
 
 const help = `node examples/graceful-shutdown.ts [flags]
   Runs jobs under a lock shared by all workers. Stop it with SIGTERM or Ctrl-C.
-  --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --name NAME               name of this worker (its process id)
   --job MS                  how long a job takes (1000)
   --ttl DURATION            time until the lease of a crashed worker expires (30s)`;
 
 const flags = {
-  endpoints: { type: 'string', default: '127.0.0.1:2379' },
+  endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
   name: { type: 'string', default: String(process.pid) },
   job: { type: 'string', default: '1000' },
   ttl: { type: 'string', default: '30s' },

@@ -10,12 +10,12 @@ import { Client, registerGrpcResolver } from 'leasehold/client';
 const help = `node examples/service-discovery.ts serve|call [flags]
   serve   a server on a free port, registered until SIGTERM
   call    calls the registered servers repeatedly, until SIGTERM
-  --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --ttl DURATION            serve: time until a dead server is deregistered (5s)
   --every MS                call: interval between calls (500)`;
 
 const flags = {
-  endpoints: { type: 'string', default: '127.0.0.1:2379' },
+  endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
   ttl: { type: 'string', default: '5s' },
   every: { type: 'string', default: '500' },
   help: { type: 'boolean', default: false },

@@ -5,12 +5,12 @@ import { Client } from 'leasehold/client';
 
 const help = `node examples/sharded-workers.ts [flags]
   Start and stop several instances, and see the result with: leasectl locks partitions:shards/
-  --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --name NAME               label of this instance (its process id)
   --ttl DURATION            time until the shards of a dead worker move (5s)`;
 
 const flags = {
-  endpoints: { type: 'string', default: '127.0.0.1:2379' },
+  endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
   name: { type: 'string', default: String(process.pid) },
   ttl: { type: 'string', default: '5s' },
   help: { type: 'boolean', default: false },

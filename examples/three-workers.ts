@@ -4,13 +4,13 @@ import { parseArgs } from 'node:util';
 import { Client } from 'leasehold/client';
 
 const help = `node examples/three-workers.ts [flags]
-  --endpoints HOST:PORT,…   members of the cluster (127.0.0.1:2379)
+  --endpoints HOST:PORT,…   members of the cluster (LEASEHOLD_ENDPOINTS, or 127.0.0.1:2379)
   --workers N               workers in this process (8)
   --work MS                 how long each one works (1000)`;
 
 const { values } = parseArgs({
   options: {
-    endpoints: { type: 'string', default: '127.0.0.1:2379' },
+    endpoints: { type: 'string', default: process.env['LEASEHOLD_ENDPOINTS'] || '127.0.0.1:2379' },
     workers: { type: 'string', default: '8' },
     work: { type: 'string', default: '1000' },
     help: { type: 'boolean', default: false },

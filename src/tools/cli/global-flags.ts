@@ -128,6 +128,13 @@ export class FlagValues {
     if (this.#given.has('cluster-file') && ['endpoints', 'cacert', 'cert', 'key'].includes(name)) return undefined;
     const variable = name.toUpperCase().replaceAll('-', '_');
     const fallback = name === 'cluster-file' ? clusterFileVariable : `ETCDCTL_${variable}`;
-    return this.#env[`LEASECTL_${variable}`] || this.#env[fallback] || undefined;
+    const value = this.#env[`LEASECTL_${variable}`] || this.#env[fallback] || undefined;
+    return name === 'endpoints' ? (value ?? this.#libraryEndpoints()) : value;
+  }
+
+  /** As in the library, this variable counts only if nothing else names a cluster. */
+  #libraryEndpoints(): string | undefined {
+    if (this.isGiven('cluster-file') || this.isGiven('discovery-srv')) return undefined;
+    return this.#env['LEASEHOLD_ENDPOINTS'] || undefined;
   }
 }

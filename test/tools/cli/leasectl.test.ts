@@ -583,6 +583,14 @@ it('an empty environment variable counts as unset', async () => {
   expect(await runLeasectl(['get', 'a'], env)).toEqual({ code: 0, out: 'k1\nv2\nk2\nv3\n', err: '' });
 });
 
+it("uses the library's variable for endpoints, unless something else names a cluster", async () => {
+  const get = (env) => runLeasectl(['get', 'a', '--command-timeout=2s'], env);
+  expect(await get({ LEASEHOLD_ENDPOINTS: server.endpoint })).toMatchObject({ code: 0 });
+  expect(await get({ LEASEHOLD_ENDPOINTS: 'no such', ETCDCTL_ENDPOINTS: server.endpoint })).toMatchObject({ code: 0 });
+  const withFile = await get({ LEASEHOLD_ENDPOINTS: 'no such', LEASEHOLD_CLUSTER_FILE: 'missing.json' });
+  expect(withFile.err).toContain('missing.json');
+});
+
 it('completes commands, flags and flag values', async () => {
   const next = async (...words: string[]) =>
     (await runLeasectl(['__complete', ...words])).out.split('\n').map((line) => line.split('\t')[0]);
