@@ -70,13 +70,16 @@ import type { FsWal, WalProvider } from './wal/fs-wal.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
 import { WriteGate } from './write-gate.ts';
 
-/** The open WAL and backend of one generation. */
+/**
+ * The open WAL and backend of one generation. It is intact until `damage` is set, and stays damaged until it is
+ * replaced. Only a damaged one has the three fields after `damage`, which are independent of each other.
+ */
 interface Generation {
   readonly wal: FsWal;
   /** The synced entries that the backend does not cover yet, kept in memory for a repair. */
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
-  /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
+  /** Describes the first damage found, by a failed read or write, or by a scrub: a periodic check of all files. */
   damage?: string;
   /**
    * The only `damage` is that a write found the disk full. The files cannot be written again, but they have all
@@ -117,21 +120,22 @@ export class MemberStorage {
   readonly assertOwned: OwnershipCheck;
   /** A repair closes this gate to pause backend writes. */
   readonly backendWrites = new WriteGate();
-  /** Damage to IDENTITY or another small file that is not repaired yet. */
+  /** Damage to a file outside the generation, such as IDENTITY. `DiskRepair` sets it, and clears it once repaired. */
   smallFileDamage: string | undefined;
   /** Called once for a generation that is found damaged. */
   onDamage: (description: string) => void = () => undefined;
-  /** Called synchronously when a write of the backend has started. */
+  /** Called synchronously when a backend write has started. A repair waits for that moment to snapshot the state. */
   onBackendWrite: (() => void) | undefined;
+  /** A repair closes this gate while it copies the last entries and commits. */
   readonly #logWrites = new WriteGate();
   readonly #ownership: Ownership;
   #identity: Identity;
   #nextClusterId: bigint;
   #current: Generation;
-  /** The newest member list seen. */
+  /** The newest member list seen. It is for rewriting MEMBERS, the file that caches the members' addresses. */
   #membership: Membership;
   #quarantine: BackendQuarantine | undefined;
-  /** Serializes rewrites of IDENTITY; after a failed one all later ones fail (S4). */
+  /** Serializes rewrites of IDENTITY. After a failed one, all later ones fail (S4), until a repair replaces it. */
   #identityWrites: Promise<void> = Promise.resolve();
   #isInstalling = false;
   /** Resolves when the last install has finished. Never rejects. */
@@ -172,7 +176,7 @@ export class MemberStorage {
     return { ...this.#identity, clusterId: this.#nextClusterId, generation: this.#identity.generation + 1 };
   }
 
-  /** Sets the cluster ID that the next install writes to IDENTITY. */
+  /** Sets the cluster ID that the next install writes to IDENTITY. Only `force-new-cluster.ts` changes it. */
   setNextClusterId(clusterId: bigint): void {
     this.#nextClusterId = clusterId;
   }
@@ -217,8 +221,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Backend.write`. Must not be called during an install. If a damaged backend fails the write, it is abandoned
-   * and the log is kept instead.
+   * See `Backend.write`. Must not be called during an install. If a damaged backend fails the write, it is abandoned.
+   * `done` then reports success, because `dropLogUpTo` keeps the log, from which the batch can be applied again.
    */
   writeBackend(batch: BackendBatch, done: WriteCallback): void {
     this.#assertNotInstalling();
@@ -373,6 +377,7 @@ export class MemberStorage {
       throwIfCancelled();
       const { backend } = stage.staged;
       const identity = this.#nextIdentityFor(stage.staged, []);
+      // Once the backend is taken from the stage, the caller's `discard` no longer removes it.
       await this.#commitRepair(identity, () => stage.takeStaged(header));
       const removeOld = this.#switchTo(identity, { wal, suffix, backend });
       this.#removals = Promise.allSettled([this.#removals, this.#waitForReaders(old.backend).then(removeOld)]);
@@ -534,7 +539,10 @@ export class MemberStorage {
   }
 }
 
-/** Writes the rest of `suffix` to `wal`. What the old WAL adds during the last of these writes is not copied. */
+/**
+ * Writes the rest of `suffix` to `wal`. Entries that are appended during the last of these writes are not copied, so
+ * the copy is complete only if WAL writes are paused.
+ */
 async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
   for (let isCopied = false; !isCopied;) {
     const group = suffix.nextGroup();

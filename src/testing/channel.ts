@@ -221,6 +221,7 @@ export class MemoryChannel implements Channel {
   }
 }
 
+/** The last argument of `CallFailure` says whether the request may have reached the member. */
 function refusedFailure(reason: string): CallFailure {
   return new CallFailure(grpcCodes.unavailable, `No connection established. Last error: ${reason}`, false);
 }

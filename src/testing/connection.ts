@@ -115,6 +115,7 @@ export class ConnectionEnd {
       this.#pingTimer = this.host.after(intervalMs - idleMs, () => this.#keepAlive());
       return;
     }
+    // This is the ping. The other end acknowledges it with an empty message, which advances `#lastReceivedMs` here.
     this.send(() => this.#other?.send(() => {}));
     this.#awaitPingAck(this.host.monotonicMs(), timeoutMs);
   }

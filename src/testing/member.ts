@@ -106,6 +106,7 @@ export class TestMember implements Acceptor {
     this.#environment = environment;
     this.prng = new Prng(environment.seed, `member ${plan.name}`);
     this.disks = new Disks(plan, environment.seed, plan.name);
+    // A new host is running, but a member is down until `start`.
     host.stop();
   }
 
@@ -166,6 +167,7 @@ export class TestMember implements Acceptor {
         random: () => host.random(),
       },
       scheduler: createCountingScheduler(iteration?.tasks, (callback) => host.after(iteration?.ms ?? 1, callback)),
+      // The 48-bit counter for generated lease IDs. Its default is random, so here it comes from the seed.
       firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });

@@ -109,7 +109,8 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       const onDeadline = (): void => this.fail(rpcError('deadlineExceeded'));
       this.#deadline = this.#connection.host.after(this.timeoutMs, onDeadline);
     }
-    // A method with a stream of requests starts now, and any other when its one request arrives.
+    // A method with a stream of requests starts now, and any other when its one request arrives. This object is its
+    // context, its `Incoming` and its `Outgoing`.
     if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
   }
 

@@ -59,7 +59,8 @@ export interface TestClusterOptions {
 const membersMax = 9;
 /** How much virtual time `until` waits by default. */
 const withinMsDefault = 300_000;
-const startMsMax = 60_000;
+/** How much virtual time `start` and `stop` may take. */
+const startOrStopMsMax = 60_000;
 /** Time between two checks of a condition. */
 const pollIntervalMs = 10;
 
@@ -100,7 +101,7 @@ export class TestCluster implements AsyncDisposable {
     }
     const cluster = new TestCluster(members, BigInt(seed), options);
     for (const index of cluster.#members.keys()) cluster.restart(index);
-    await cluster.#advanceUntil(startMsMax, () => cluster.#isReady());
+    await cluster.#advanceUntil(startOrStopMsMax, () => cluster.#isReady());
     return cluster;
   }
 
@@ -170,6 +171,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Index of the leader; undefined if there is none. */
   get leader(): number | undefined {
+    // A deposed leader that is cut off or paused may still believe that it leads, so the highest term decides.
     let leader: number | undefined;
     let leaderTerm = -1;
     for (const [index, { node }] of this.#members.entries()) {
@@ -253,7 +255,7 @@ export class TestCluster implements AsyncDisposable {
     if (this.#stopped) return;
     this.#stopped = true;
     const closed = Promise.all(this.#processes.map((process) => process.close()));
-    await this.#driver.until(closed, startMsMax).catch(() => undefined);
+    await this.#driver.until(closed, startOrStopMsMax).catch(() => undefined);
     for (const index of this.#members.keys()) this.kill(index);
     this.#timeline.clear();
     this.#driver.stop();

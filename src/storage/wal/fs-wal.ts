@@ -46,7 +46,7 @@ const DESCRIPTOR_ATTEMPTS_MAX = 100;
 
 /** Callbacks to the member that uses the WAL. */
 interface WalOwner {
-  /** Called before a file is created or removed. Rejects after a takeover, which fails the log. */
+  /** Called before a file is created or removed. Rejects if another process has taken the directory over. */
   assertOwned(): Promise<void>;
   onDamage(description: string): void;
   /** Called if a segment cannot be created or removed. If true, the log stays usable, and a creation is retried. */
@@ -189,6 +189,7 @@ export class FsWal implements Wal {
     else setImmediate(() => this.#finish(done, error));
   }
 
+  /** Deletes nothing yet. The next write records where the log now begins, and the older segments go after it. */
   dropUpTo(index: Index): void {
     this.#tail.dropUpTo(index);
   }

@@ -124,6 +124,7 @@ export class SegmentFiles {
     const segment = parseSegmentName(name);
     assert(segment !== undefined, 'the file to fence must be a segment');
     try {
+      // The whole content is passed as the header, so `create` adds no zeros.
       await this.close(await this.create({ type: 'create', segment, sizeBytes: bytes.length, header: bytes }));
     } catch (error) {
       if (!isNoSpace(error)) throw error;

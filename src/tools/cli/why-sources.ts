@@ -88,6 +88,7 @@ class WhySources implements Sources<WireReport> {
   async #fetchReport({ endpoint, ...member }: MemberEndpoint, lease: bigint): Promise<WireReport> {
     if (endpoint === '') return { ...member, failure: 'has not started yet' };
     try {
+      // `life` describes the lease if it exists, and `end` how it last ended. Each names a key.
       const { life, end, ...rest } = await this.#context.readFrom(endpoint, 'explain', { id: lease });
       const response = { ...rest, life: life && this.#localize(life), end: end && this.#localize(end) };
       return { ...member, response, receivedAtMs: this.nowMs() };

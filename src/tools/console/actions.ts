@@ -35,7 +35,7 @@ export interface Action {
   readonly label: string;
   readonly question: string;
   readonly effect: string;
-  /** The key that `perform` writes, with its namespace. */
+  /** The key that `perform` writes, with its namespace. The dialog checks first whether the user may write it. */
   readonly key: Uint8Array;
   readonly isDestructive?: boolean;
   readonly fields?: readonly (keyof Input)[];
@@ -113,19 +113,22 @@ export function endRun({ fullName, lock }: Job): Action | undefined {
 }
 
 /**
- * Runs the time that has failed or was missed, or else the latest one. Returns undefined unless the job has instances
- * of `client.schedule`, which alone take such requests, and alone record `attempts`.
+ * Runs the job for one "time", a moment of its cron expression: the one that has failed or was missed, or else the
+ * latest. Only processes that have called `client.schedule` take such a request, and only they record `attempts`. So
+ * without `attempts`, this returns undefined.
  */
 export function runJob(job: Job): Action | undefined {
   if (job.schedule?.attempts === undefined) return undefined;
   const missed = job.status === 'missed' ? new Date(job.schedule.missed?.toMs ?? 0).toISOString() : undefined;
+  // `job.failed` is the name of an occurrence, which need not be a time. An undefined `at` requests the latest time.
   const at = job.status === 'failed' && parseTimeMs(job.failed ?? '') !== undefined ? job.failed : missed;
+  const repeatsFailure = at !== missed;
   const time =
     at === undefined
       ? 'its latest time'
-      : `${formatOccurrence(at)}, the time that ${at === missed ? 'was missed' : 'has failed'}`;
+      : `${formatOccurrence(at)}, the time that ${repeatsFailure ? 'has failed' : 'was missed'}`;
   return {
-    label: at === missed ? 'Run now' : 'Run again',
+    label: repeatsFailure ? 'Run again' : 'Run now',
     question: `Run ${shownName(job.fullName)} now?`,
     effect: `One of its instances makes one attempt for ${time}, after any run in progress, and even during a pause.`,
     key: controlKey(job),
@@ -182,6 +185,7 @@ function controlKey({ namespace, name }: Job): Uint8Array {
   return new TextEncoder().encode(namespace + jobScheduleKey(name));
 }
 
+/** Omits the namespace if it is that of the user's team, which `leasectl` adds by itself. */
 export function jobCommand(command: string, { namespace, name }: Job, flags: Flags = {}): string {
   return leasectl(command, { namespace: commandName(namespace) === '' ? undefined : namespace, name }, flags);
 }

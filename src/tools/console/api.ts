@@ -4,7 +4,7 @@
  * leases that expire next.
  *
  * The page is served either by a member, or by `leasectl console`, which relays its requests ("behind the command").
- * `failover.ts` selects the origin to which a request goes.
+ * `failover.ts` selects the origin to which a request goes. An empty origin means the one that served the page.
  */
 import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
 import type { CommitTimesReader } from '../diagnosis/hold-times.ts';
@@ -145,8 +145,8 @@ export async function callUnary<T>(path: string, request: object, origin = curre
 }
 
 /**
- * Sends an operator's write once, marked for the audit log as `act`. If it fails with `isUnavailable`, it may have been
- * applied.
+ * Sends an operator's write once, marked for the audit log. `act` names an action on a job, and is `'true'` for any
+ * other. If the write fails with `isUnavailable`, it may have been applied.
  */
 export async function callWrite<T>(path: string, request: object, act: JobAct | 'true' = 'true'): Promise<T> {
   const metadata = { [`Grpc-Metadata-${administrativeKey}`]: act };

@@ -6,7 +6,8 @@
  * - The request fails: a banner or a notice says so.
  *
  * If the member does not respond or has no quorum, the page moves to another one (`failover.ts`). It returns to its own
- * member, which is the one that served the page, once that is ready.
+ * member, which is the one that served the page, once that is ready. `currentOrigin()` is empty while the page uses its
+ * own member. A member is checked with `readyz` (it can serve requests) or `livez` (it is running).
  */
 import { withdrawnText } from '../../client/errors.ts';
 import {
@@ -62,8 +63,9 @@ interface State {
   /** Says which member the page uses, and why. */
   banner: { readonly text: string; readonly links?: readonly MemberLink[] } | undefined;
   /**
-   * Whether the sign-in form is shown. It is `wanted` if a certificate identifies the user, who has asked to use a
-   * password instead.
+   * Why the sign-in form is shown, if it is. It is `required` after a poll that lacked a user, or after signing out,
+   * until a poll succeeds. It is `wanted` if a certificate identifies the user, who has asked to use a password
+   * instead. Polls succeed then too, so their status is ignored until the user signs in or closes the form.
    */
   form: 'none' | 'required' | 'wanted';
   signInError: string;
@@ -131,7 +133,8 @@ async function poll(): Promise<void> {
 }
 
 function recordStatus(status: ClusterStatus, notice: Notice | undefined): void {
-  if (recordScope(status)) state.session++;
+  const hasAccessChanged = recordScope(status);
+  if (hasAccessChanged) state.session++;
   // The status names no user although one is signed in, so authentication has been disabled.
   if (isSignedIn() && !status.user) signOut();
   rateHistory.add(status, performance.now());
@@ -194,7 +197,7 @@ export async function submitPassword(name: string, password: string): Promise<vo
     return update({ signInError: isWrong ? 'The name or the password is wrong.' : formatError(error) });
   }
   // A poll that began before the sign-in has no token, and its refusal would sign the user out. A new session makes
-  // `poll` ignore it.
+  // `poll` ignore it. The form changes from `wanted` to `required`, so that the next successful poll closes it.
   update({ session: state.session + 1, form: 'required' });
   await poll();
 }
@@ -214,7 +217,7 @@ export function togglePause(): void {
   update({ isPaused: !state.isPaused, version: state.version + 1 });
 }
 
-/** Call after an action. */
+/** Makes the views read their data at once, so that they show the effect of an action. */
 export function readAgain(): void {
   update({ isPaused: false, version: state.version + 1 });
 }

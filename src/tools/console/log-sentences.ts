@@ -91,7 +91,7 @@ export function toSentence(line: Line): Sentence | undefined {
   return describeChange(line) ?? describeAudit(line) ?? quote(line);
 }
 
-/** An audit line begins with the user and the address. Its other fields are the object of the act. */
+/** An audit line begins with the user and the address. Its other fields, but for a counter, say what was acted on. */
 function describeAudit({ message, fields, source, member }: Line): Sentence | undefined {
   if (Object.keys(fields).slice(0, 2).join() !== 'user,address') return undefined;
   const { user, address, omittedBefore: _, ...object } = fields;
@@ -112,6 +112,7 @@ function describeAudit({ message, fields, source, member }: Line): Sentence | un
 function describeLeader({ message, fields: { term, after, why }, member }: Line): Sentence | undefined {
   const [leader, cause] = [member('leader'), why === undefined ? '' : `: ${why}`];
   if (message === 'elected leader') {
+    // `after` is the previous leader, which `why` calls "it", as in "it transferred leadership".
     const previous = member('after');
     const reason = why === undefined ? '' : `: ${String(why).replace(/\bit\b/, () => previous)}`;
     const text = after === undefined ? `${leader} became the leader.` : `${leader} took over as the leader${reason}.`;
@@ -179,6 +180,7 @@ function describeActivity({ message, fields, source, member }: Line): Sentence |
   const took = formatDelay(Number(fields['tookMs']));
   const leaderless = /^no leader for (\d+) s/.exec(message)?.[1];
   if (leaderless !== undefined) {
+    // A member repeats this line every ten minutes, so the usual window would just fail to merge the repetitions.
     return did(`had no leader for at least ${formatDuration(Number(leaderless) * 1_000)}`, 2 * repeatWindowMs);
   }
   if (message === 'started') {

@@ -29,6 +29,8 @@ import { type Group, type Job, type Lock, longHoldMs, type Survey } from './surv
 
 /** Further problems of the same kind share one notice. */
 const noticesPerKindMax = 3;
+/** The most ranges of partitions, such as `0-3`, that a notice lists. */
+const rangesMax = 6;
 const membersLink = { text: 'Open the members', href: href('members') };
 
 /** Every member reports the alarms of all members, in this format. */
@@ -150,7 +152,8 @@ function healthNotices(status: ClusterStatus): readonly Notice[] {
 export function workNotices({ locks, jobs, groups, nowMs }: Survey): readonly Notice[] {
   const longHeld = locks.filter(isHeldLong).sort((a, b) => (b.held?.heldMs ?? 0) - (a.held?.heldMs ?? 0));
   // No alert fires for a paused job, so a pause without an end is easily forgotten.
-  const paused = jobs.filter(({ status, pauses }) => status === 'paused' && !activePause(pauses, nowMs)?.untilMs);
+  const hasNoEnd = ({ pauses }: Job): boolean => !activePause(pauses, nowMs)?.untilMs;
+  const paused = jobs.filter((job) => job.status === 'paused' && hasNoEnd(job));
   return [
     ...summarize(jobs.filter(isTroubledJob), (job) => jobNotice(job, nowMs), 'jobs', 'overdue, missed, failed or slow'),
     ...summarize(groups.filter(isTroubledGroup), groupNotice, 'partitions', 'not fully served'),
@@ -195,6 +198,10 @@ export function renewalNotices(
 
 export const isHeldLong = ({ held }: Lock): boolean => (held?.heldMs ?? 0) >= longHoldMs;
 export const isTroubledJob = ({ status, isRunningLong }: Job): boolean => needsAttention(status) || isRunningLong;
+/**
+ * A group is the instances that share a set of partitions. `stillUnowned` partitions had no owner in the previous
+ * survey either. An instance is `avoided`, and gets no further partitions for now, if its callbacks have failed.
+ */
 export const isTroubledGroup = ({ stillUnowned, failing, instances }: Group): boolean =>
   stillUnowned.length + failing.length > 0 || instances.some(({ status }) => status === 'avoided');
 
@@ -219,7 +226,7 @@ function summarize<Item>(
 
 function jobNotice(job: Job, nowMs: number): Notice {
   const isHeldUp = job.lock !== undefined && (job.isRunningLong || job.status === 'overdue');
-  const describe = isHeldUp ? describeLongRun : job.status === 'overdue' ? describeOverdue : describeFailedTime;
+  const describe = isHeldUp ? describeLongRun : job.status === 'overdue' ? describeOverdue : describeFailedOrMissed;
   const { title, ...rest } = describe(job, nowMs);
   const link = { text: 'Open the job', href: href('job', job) };
   return { ...rest, title: `The job ${shownName(job.fullName)} ${title}`, link };
@@ -274,9 +281,9 @@ function pauseNotice(job: Job): Notice {
   };
 }
 
-/** Describes a scheduled time whose run has failed, or that got no run. */
-function describeFailedTime(job: Job): Notice {
-  const { status, schedule, runs, failed = '' } = job;
+/** Describes an occurrence of the job, which the texts call a "time", whose run has failed or that got no run. */
+function describeFailedOrMissed(job: Job): Notice {
+  const { status, schedule, runs, failed: failedOccurrence = '' } = job;
   const rerun = runJob(job);
   const common = { severity: 'error', actions: rerun === undefined ? [] : [rerun] } as const;
   // Only a job with a schedule can be run from this page. Any other needs a call from the application.
@@ -293,22 +300,23 @@ function describeFailedTime(job: Job): Notice {
       steps: [`If its work is still needed, run it now${how(new Date(toMs).toISOString())}.`],
     };
   }
-  const run = runs.find(({ occurrence, result }) => occurrence === failed && result !== 'running');
+  const run = runs.find(({ occurrence, result }) => occurrence === failedOccurrence && result !== 'running');
   const outcome = run?.result === 'lost' ? 'was lost: it was ended, lost its lock, or crashed' : 'failed';
   const next = schedule === undefined ? '' : ` Its next time is ${formatTime(schedule.nextMs)}.`;
   return {
     ...common,
     title: 'has failed',
-    cause: `The run for ${formatOccurrence(failed)}${run === undefined ? '' : ` on ${formatIdentity(run)}`} ${outcome}.`,
+    cause: `The run for ${formatOccurrence(failedOccurrence)}${run === undefined ? '' : ` on ${formatIdentity(run)}`} ${outcome}.`,
     error: run?.error,
     effect: `Its work may be incomplete.${next}`,
-    steps: [`Remove the cause, and then run it again${how(failed)}.`],
+    steps: [`Remove the cause, and then run it again${how(failedOccurrence)}.`],
   };
 }
 
 function groupNotice(group: Group): Notice {
   const { count, stillUnowned, failing, instances } = group;
   const [name, link] = [shownName(group.fullName), { text: 'Open the group', href: href('group', group) }];
+  // The survey keeps a group without instances for `desertedMs` (deserted-groups.ts), the ten minutes in this text.
   if (instances.length === 0) {
     return {
       severity: 'error',
@@ -321,7 +329,7 @@ function groupNotice(group: Group): Notice {
   const avoided = instances.filter(({ status }) => status === 'avoided');
   const share = (partitions: readonly number[], state: string): string | false =>
     partitions.length > 0 &&
-    `${formatCount(partitions.length)} of ${formatCount(count)} ${state}: ${formatPartitions(partitions, 6)}.`;
+    `${formatCount(partitions.length)} of ${formatCount(count)} ${state}: ${formatPartitions(partitions, rangesMax)}.`;
   const causes = [
     share(stillUnowned, stillUnowned.length === 1 ? 'has no owner' : 'have no owner'),
     share(failing, failing.length === 1 ? 'keeps failing' : 'keep failing'),

@@ -131,6 +131,7 @@ class Leases {
     let revoked = 0;
     const call = async (index: number): Promise<void> => {
       try {
+        // `isUnique` says that the ID is never granted again, which allows the client to retry the revoke.
         await this.client.leaseParts.calls.revoke(this.#firstId + BigInt(index), {}, { isUnique: true });
       } catch (error) {
         if (!(error instanceof LeaseError) || error.code !== 'lease_not_found') {

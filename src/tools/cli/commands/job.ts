@@ -2,6 +2,9 @@
  * The commands for one job, wherever it runs: `leasectl job …` and `leasectl unschedule`. The client library's
  * `JobControl` does the work. This file finds the job by its name, prints the results, and rewrites the library's error
  * messages so that they name flags instead of options.
+ *
+ * A job is run either by instances, which are processes that have called `client.schedule`, or by calls of `once`. Each
+ * run is for an occurrence. That is usually a moment of the job's cron expression, which the texts call a "time".
  */
 import { hostname } from 'node:os';
 import { hasCode, LeaseError } from '../../../client/errors.ts';
@@ -22,7 +25,7 @@ interface FoundJob {
   readonly control: JobControl;
   /** The name as it was given, for messages. */
   readonly quoted: string;
-  /** Whether processes run it with `client.schedule`. Only those take a request to run it; a job of `once` has none. */
+  /** Whether it is run by instances. Only those take the request of `job run`. */
   readonly hasInstances: boolean;
 }
 
@@ -77,8 +80,9 @@ the pause are not made up. See docs/develop/jobs.md.`,
   ],
   async run(context) {
     const { values } = context;
-    const length = values.text('for') === 'forever' ? Number.POSITIVE_INFINITY : parsePeriodMs(values.text('for'));
-    const forMs = values.isGiven('for') ? (length ?? 0) : undefined;
+    const parsedMs = values.text('for') === 'forever' ? Number.POSITIVE_INFINITY : parsePeriodMs(values.text('for'));
+    // A text that is no duration counts as 0, and so is rejected.
+    const forMs = values.isGiven('for') ? (parsedMs ?? 0) : undefined;
     if (forMs !== undefined && forMs <= 0) throw badArgs('--for must be a positive duration, such as 30m, 2h or 3d');
     const job = await findJob(context, 'job pause');
     await job.control.pause({ for: forMs, why: values.text('why') || undefined }).catch((error: unknown) => {
@@ -155,7 +159,8 @@ export const jobCommands: readonly Command[] = [show, pause, resume, run, unsche
 
 /**
  * Finds the job that the argument names: in the caller's namespace or, failing that, as a name that includes its
- * namespace. Names are compared as `leasectl jobs` prints them, with control characters escaped.
+ * namespace. Names are compared as `leasectl jobs` prints them, with control characters escaped. With
+ * `withSchedule`, a job that has only runs and no schedule is not found.
  */
 async function findJob(context: Context, command: string, { withSchedule = false } = {}): Promise<FoundJob> {
   const name = requireOneArgument(context, `${command} needs the name of a job, as in: leasectl ${command} nightly`);
@@ -165,8 +170,8 @@ async function findJob(context: Context, command: string, { withSchedule = false
   const inNamespace = shownAs(context.values.text('namespace') + name);
   const matches = inNamespace.length > 0 ? inNamespace : shownAs(name);
   // "a/" with "b/c" and "a/b/" with "c" are shown alike. Then --namespace selects one.
-  const exact = matches.filter(({ namespace }) => namespace === context.values.text('namespace'));
-  const [job, other] = context.values.isGiven('namespace') && exact.length > 0 ? exact : matches;
+  const ofExactNamespace = matches.filter(({ namespace }) => namespace === context.values.text('namespace'));
+  const [job, other] = context.values.isGiven('namespace') && ofExactNamespace.length > 0 ? ofExactNamespace : matches;
   const quoted = escapeControls(JSON.stringify(name));
   if (job === undefined) {
     const namespace = escapeControls(context.values.text('namespace'));
@@ -178,6 +183,7 @@ async function findJob(context: Context, command: string, { withSchedule = false
   if (other !== undefined) throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
   const clientContext = { ...(await context.client()).clientContext, namespace: toBytes(job.namespace) };
   const control = new JobControl(clientContext, job.name, formatIdentity({ host: hostname(), pid: process.pid }));
+  // Only instances record their `attempts` option in the schedule.
   return { control, quoted, hasInstances: job.schedule?.attempts !== undefined };
 }
 

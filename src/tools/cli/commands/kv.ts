@@ -122,6 +122,7 @@ const del: Command = {
   flags: deleteFlags,
   async run(context) {
     const request = deleteRequest(context.args, context.values);
+    // `administrative` marks the request as an operator's, for the audit log.
     const plan = { kind: 'once', metadata: administrative } as const;
     const response = await callOnKeys(context, 'deleteRange', request, plan);
     context.output.show(deleteView(response));

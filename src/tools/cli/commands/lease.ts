@@ -20,6 +20,7 @@ const grant: Command = {
   examples: ['lease grant 60', 'lease grant 5m'],
   async run(context) {
     const text = requireOneArgument(context, 'lease grant command needs TTL argument');
+    // A duration such as 5m is converted to seconds first. Any other text must be a whole number of seconds.
     const ttl = parseInt64(parseDurationMs(text) === undefined ? text : String(parseSeconds(text)), 10);
     if (!ttl.ok) throw badArgs(`bad TTL (${ttl.error})`);
     const message = await context.call('leaseGrant', { TTL: ttl.value }, 'once').catch(failedTo('grant'));
@@ -39,6 +40,7 @@ const revoke: Command = {
   summary: 'Revoke a lease and delete its keys',
   async run(context) {
     const id = parseLeaseId(requireOneArgument(context, 'lease revoke command needs 1 argument'));
+    // `administrative` marks the request as an operator's, for the audit log.
     const message = await context
       .call('leaseRevoke', { ID: id }, { kind: 'once', metadata: administrative })
       .catch(failedTo('revoke'));

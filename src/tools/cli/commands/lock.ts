@@ -95,12 +95,13 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
  */
 async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockRequest): Promise<void> {
   const { ETCD_LOCK_KEY: key = '', LEASEHOLD_LOCK_TOKEN: token } = context.env;
-  const own = key.startsWith(`${name}/`) ? parseSuffix(key.slice(name.length + 1))?.mode : undefined;
-  // A limited wait ends by itself.
-  if (own === undefined || waitMs !== undefined) return;
+  const outerMode = key.startsWith(`${name}/`) ? parseSuffix(key.slice(name.length + 1))?.mode : undefined;
+  // There is no outer lock of this name, or the wait is limited and so ends by itself.
+  if (outerMode === undefined || waitMs !== undefined) return;
+  // The capacity is how many may hold the lock at once. A `kind` that is a number is a semaphore's limit.
   const capacity = kind === 'exclusive' ? 1 : kind === 'shared' ? Number.POSITIVE_INFINITY : kind;
   // Readers, and holders of the same semaphore, can hold the lock together.
-  if (capacity > 1 && capacity === own.capacity) return;
+  if (capacity > 1 && capacity === outerMode.capacity) return;
   // In another cluster or namespace, the same name is another lock. The outer call's key does not exist there.
   if (String((await readKey(context, Buffer.from(key))).kvs[0]?.createRevision) !== token) return;
   throw generalError(
@@ -108,7 +109,10 @@ async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockReque
   );
 }
 
-/** Runs `body` once under the lock. Until `--wait` elapses, a waiter that loses its place requeues with a new lease. */
+/**
+ * Runs `body` once under the lock. A waiter that loses its session also loses its place in the queue. Until `--wait`
+ * elapses, it then queues again with a new session. Without `--wait`, `remainingMs` is always 0, so it fails.
+ */
 async function withLock(
   context: Context,
   request: LockRequest,
@@ -129,11 +133,14 @@ async function withLock(
         const hasLostPlace = lost === 'unreachable' || lost === 'expired' || lost === 'closed';
         // Returning without `held` starts the next iteration, with a new session.
         if (hasLostPlace && remainingMs() > 0) return;
-        const hasWaitedInVain = error instanceof Exit && error.code === exitCodes.lockBusy && Boolean(request.waitMs);
-        if (!hasWaitedInVain) throw error;
+        // `waitMs` is 0 with --no-wait, whose error does not name the holder.
+        const hasWaitTimedOut = error instanceof Exit && error.code === exitCodes.lockBusy && Boolean(request.waitMs);
+        if (!hasWaitTimedOut) throw error;
         throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
       }
       onAcquired(held);
+      // In the history, closing the session looks like an ordinary release. So if the lock was lost, `recordLoss` first
+      // writes that to its key, for `leasectl why`.
       await body({ client, session, held }).finally(() => held?.recordLoss(closeSettings(context, session)));
     });
   }

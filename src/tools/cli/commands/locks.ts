@@ -98,9 +98,10 @@ shows one member's local copy. Needs permission to read all keys with the prefix
         `holders that may also have held for that long: ${formatCount(undecided)}; omit --held-over to see them\n`,
       );
     }
-    const rest = afterNamespace(context, query.prefix);
-    if (found.length === 0 && rest !== undefined) {
-      const command = suggestCommand(context, 'locks', { name: rest || undefined });
+    // The client adds the namespace itself, so a prefix that repeats it is a likely cause of an empty list.
+    const unqualifiedPrefix = afterNamespace(context, query.prefix);
+    if (found.length === 0 && unqualifiedPrefix !== undefined) {
+      const command = suggestCommand(context, 'locks', { name: unqualifiedPrefix || undefined });
       sink.err(`names omit the namespace, so try ${escapeControls(command)}\n`);
     }
     if (more && output.isSimple) sink.err('there are more; raise --limit, or give a longer prefix\n');

@@ -95,6 +95,7 @@ async function addMember(
   peerURLs: readonly string[],
   isLearner: boolean,
 ): Promise<void> {
+  // etcd's request has no field for the name, so it is sent as metadata.
   const metadata = { [memberNameKey]: encodeURIComponent(name) };
   const message = await context.call('memberAdd', { peerURLs, isLearner }, { kind: 'once', metadata });
   const added = message.member;
@@ -146,7 +147,7 @@ const replace: Command = {
       peerURLs,
       members.filter((member) => member !== old),
     );
-    // A member has a report only if it has just responded to its peers.
+    // `look` returns each member's status report. A member has one only if it has just responded to its peers.
     const { members: looks } = await context.call('look', {}, 'read');
     if (looks.some(({ id, report }) => id === old.ID && report)) {
       throw generalError(`the member ${old.name} is running; stop it and wait a few seconds, or use member remove`);

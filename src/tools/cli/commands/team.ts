@@ -2,10 +2,14 @@
  * `leasectl team …`: gives each team a namespace, and a cluster file that reaches nothing else (docs/decisions/0080).
  *
  * A team is a role that may use the keys under `NAME/`. Each file of a team, `client.json`, has the certificate of a
- * user of its own with that role, here called an account. Deleting the user withdraws the file.
+ * user of its own with that role, here called an account. Deleting the user withdraws the file. `listAccounts`
+ * sorts the accounts by team, and each team's oldest first, so a team's last account is that of its newest file.
  *
  * The certificate is signed with the cluster's secret from `member.json`. So a file also stops working if that secret
- * changes, by a rotation, a restore or a start-over. `FileState` says whether that has happened.
+ * changes: by a rotation, which replaces it in a running cluster, by a restore, or by a start-over, which creates an
+ * empty cluster. The file has then "ended". During a rotation, a file of the old secret is `rotating`, and still works.
+ *
+ * Roles apply only while authentication is enabled, so `prepareCluster` enables it before any file is issued.
  */
 
 import { existsSync } from 'node:fs';
@@ -302,19 +306,24 @@ async function withdraw(context: Context, accounts: readonly Account[]): Promise
   ];
 }
 
+/** A member knows only of the uses since its start, so the text says if a later use may have been missed. */
 function describeUse(use: FileUse | undefined, { absent, recordedMs }: LastUses): string {
-  const gap = `no response from ${absent.join(', ')}`;
+  const noResponse = `no response from ${absent.join(', ')}`;
   if (use === undefined) {
-    return absent.length > 0 ? `not known: ${gap}` : `not in the last ${formatDuration(recordedMs)}`;
+    return absent.length > 0 ? `not known: ${noResponse}` : `not in the last ${formatDuration(recordedMs)}`;
   }
   const seen = `${formatDuration(Number(use.agoMs))} ago, from ${use.address}`;
-  if (absent.length > 0) return `${seen}, or later: ${gap}`;
+  if (absent.length > 0) return `${seen}, or later: ${noResponse}`;
   return use.agoMs > recordedMs ? `${seen}, or later: a member has restarted since` : seen;
 }
 
-/** Warns of the `users` who reach every team's keys. `hasEnabled`: this command has just enabled authentication. */
+/**
+ * Warns of the `users` who reach every team's keys. `sharedUser` is the user of the cluster's own `client.json`. If
+ * this command has just enabled authentication (`hasEnabled`), it has added that user only if the file seemed in use.
+ */
 function describeUnrestricted(users: readonly string[], { label }: MemberFile, hasEnabled: boolean): readonly string[] {
   const others = users.filter((user) => user !== sharedUser).map((user) => escapeControls(user));
+  // The label is the file's path, unless its contents were given instead.
   const leasectl = `  leasectl ${label === givenTextLabel ? '' : shell`--cluster-file=${label} `}`;
   const shared = [
     'The shared client.json still reaches everything. Once every service has a file of its team, and backups use member.json, withdraw it:',

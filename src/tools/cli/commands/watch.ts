@@ -39,6 +39,7 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
   flags: watchFlags,
   async run(context) {
     const { args, childArgv, values } = context;
+    // `args` ends with the words after `--`, which are the command to run.
     const keys = args.slice(0, args.length - childArgv.length);
     if (values.isOn('interactive')) return await runInteractive(context);
     const request = buildWatchRequest(context, keys, values);
@@ -94,6 +95,7 @@ async function follow(
   throw new Exit(exitCodes.interrupted, 'watch is canceled by the server');
 }
 
+/** Like etcd's client, this takes a cancellation without a reason to mean a future revision. */
 function describeCancellation({ compactRevision, cancelReason }: WatchResponse): string {
   if (compactRevision !== 0n) return 'etcdserver: mvcc: required revision has been compacted';
   return cancelReason === '' ? 'etcdserver: mvcc: required revision is a future revision' : cancelReason;
@@ -120,7 +122,7 @@ async function runForEvent(
   throw generalError();
 }
 
-/** Runs one watch per `watch …` line, in parallel, until the input ends or a watch fails. */
+/** Runs one watch per `watch …` line, in parallel, until one fails. As in etcdctl, the end of input is an error. */
 async function runInteractive(context: Context): Promise<void> {
   const { sink } = context;
   const streams = new WatchStreamPool((await context.client()).clientContext);
@@ -129,8 +131,8 @@ async function runInteractive(context: Context): Promise<void> {
     fail = reject;
   });
   const start = (words: readonly string[]): void => {
-    const { args, flags, argsAfterDashes } = parseCommandLine(words, watchFlags);
-    const keys = args.slice(0, args.length - argsAfterDashes);
+    const { args, flags, argsAfterDashes: childArgCount } = parseCommandLine(words, watchFlags);
+    const keys = args.slice(0, args.length - childArgCount);
     const values = new FlagValues(watchFlags, flags, {});
     const watcher = openWatcher(streams, buildWatchRequest(context, keys, values));
     follow(context, watcher, args.slice(keys.length), values.isOn('cause')).catch(fail);

@@ -53,6 +53,7 @@ export type Finding = {
 const clockSkewMsMax = 2_000;
 /** Half of the default heartbeat interval. Longer delays make heartbeats late. */
 const delaySecondsMax = 0.05;
+const expiryLagSecondsMax = 1;
 const usageMax = 0.8;
 const certificateDaysMin = 14;
 const secondsPerDay = 86_400;
@@ -143,7 +144,7 @@ const metricChecks: readonly MetricCheck[] = [
   {
     check: 'lease expiry',
     measure: (metrics) => metrics.p99('lease_expiry_lag_seconds'),
-    max: 1,
+    max: expiryLagSecondsMax,
     format: formatP99,
     fix: 'leases expire late: see disk sync, event loop and round trips',
   },
@@ -163,6 +164,8 @@ const metricChecks: readonly MetricCheck[] = [
   },
   {
     check: 'space',
+    // This judges the size that stops writes. It omits history that is compacted automatically when the quota is full,
+    // so it can be less than the total that is shown. etcd reports only the total.
     measure: (metrics) => quotaUsage('leasehold_quota_used_bytes', metrics) ?? quotaUsage(sizeMetric, metrics),
     max: usageMax,
     format: (ratio, metrics) => {
@@ -312,8 +315,8 @@ function checkAlarms(members: readonly MemberStatus[], connection: Connection): 
 }
 
 /**
- * Fails if the etcd versions differ, or if a member is too old for another. Leasehold releases may otherwise differ, as
- * during a rolling upgrade.
+ * Fails if the etcd versions differ. Leasehold releases may differ, as during a rolling upgrade, unless one refuses
+ * another as too old. This tool knows only which peers its own release refuses, so it checks only that release.
  */
 function checkVersions(members: readonly MemberStatus[]): Finding {
   const versions = [...new Set(members.map(({ version }) => version))].sort();
@@ -363,7 +366,7 @@ function checkMetric(
   return finding(check, worst.value <= max, says, typeof fix === 'string' ? fix : fix(worst, connection));
 }
 
-/** A member with its health report, which only leasehold provides. */
+/** A member with its health report, from the `Look` RPC, which only leasehold provides. */
 type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
 
 const clientsShown = 3;

@@ -4,7 +4,8 @@
  * a separate process, the supervisor (`supervision.ts`), stops the tree before the lease can expire.
  *
  * This file starts the command, sends the supervisor a `JobState` with the lease's deadline and any reason to stop
- * early, and prints the events that the supervisor reports.
+ * early, and prints the events that the supervisor reports. The reason is `interrupted`, or `lost` if the lock is lost
+ * or `--max-hold` has passed.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../../client/abort.ts';
@@ -89,6 +90,7 @@ class Job {
   }
 
   async run({ argv, env: ownEnv, maxHoldMs }: JobSpec, launcher: Launcher): Promise<ChildFailure | undefined> {
+    // `leader` is the PID that leads the command's POSIX session, if it has one of its own.
     const tree = { ...this.#state.tree, leader: launcher.leader };
     const env = treeEnvironment(tree.name, { ...ownEnv, ...this.#environment() });
     await this.#waitUntilSafeToStart();
@@ -113,17 +115,17 @@ class Job {
    * given up only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
    */
   #startMaxHold(ms: number): () => void {
-    const exceed = (): void => this.#holder.held.exceedMaxHold(ms);
+    const giveUpLock = (): void => this.#holder.held.exceedMaxHold(ms);
     let isExceeded = false;
     let timer = systemClock.after(ms, () => {
       isExceeded = true;
       this.#update({ stop: 'lost' });
       this.#reportLoss(async () => maxHoldReason(ms));
-      timer = systemClock.after(this.#state.graceMs + unkillableMs, exceed);
+      timer = systemClock.after(this.#state.graceMs + unkillableMs, giveUpLock);
     });
     return () => {
       timer.cancel();
-      if (isExceeded) exceed();
+      if (isExceeded) giveUpLock();
     };
   }
 
@@ -186,6 +188,7 @@ class Job {
     this.#supervisor.update(this.#state);
   }
 
+  /** When the supervisor must send SIGKILL, so that the processes have ended before the lease can expire. */
   #deadline(): Deadline {
     const { lease } = this.#holder.session;
     return deadlineIn(() => lease.remaining - killMarginMs(lease.ttl));
@@ -194,6 +197,7 @@ class Job {
   #onEvent({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
     if (type === 'expiring') {
+      // The lock is still held, so without this its history would show an ordinary release.
       this.#holder.held.countEndAsLoss();
       this.#reportLoss(async () => notRenewedReason(this.#holder.session.lease));
     }

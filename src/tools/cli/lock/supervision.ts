@@ -96,6 +96,7 @@ export class Supervision {
     if (isNextPhaseDue && this.#phase === 'running') this.#terminate(pids);
     else if (isNextPhaseDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
+    // A daemon is a descendant that has left the command's POSIX session.
     const nonDaemons = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
     // If the command exits by itself, daemons may stay, and with `leaveBackground` all descendants may. Once the tree
     // is being stopped, all must exit. The command's own PID is awaited even with `leaveBackground`, because `exited`

@@ -156,6 +156,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was
       // not bumped yet.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
+    // Kinds 23 to 27 serve a recovery, after which locks wait (docs/internals/recovery.md).
     case 23:
       return commandPart('skip', fieldPart('revision', tuple.number()));
     case 24:
