@@ -85,7 +85,7 @@ export class Proposer {
     return this.forwards.queued().length + this.#proposals.unsent().length;
   }
 
-  /** Whether one of those commands puts a lock's key. */
+  /** Whether one of those commands puts a lock's key. `leader/skips.ts` may then raise the revision first. */
   readonly isLockWaiting = (): boolean => {
     const isLock = ({ command }: OutgoingCommand): boolean => someLeasedPut(command, putsLockKey);
     return this.forwards.queued().some(isLock) || this.#proposals.unsent().some(isLock);
@@ -98,6 +98,7 @@ export class Proposer {
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(), leaderTasks)) return;
     if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
+    // Clients also wait while they write faster than compaction removes the history.
     if (leaderTasks.awaitsCompaction) return;
     const { forwards, waiting } = this;
     // `GroupCommit` may wait a moment for further commands, so that they share an entry and its sync.
@@ -149,6 +150,7 @@ export class Proposer {
       const commands = batch.map(({ encoded }) => encoded);
       this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
       this.#proposals.markSent(batch.length, envelope.term);
+      // An older leader would silently drop a command that it cannot decode, so this fails such a command.
       this.membershipChanges.onForwarded(batch[0] as Proposal, to);
     }
     this.#forwardQueries(nowMs);

@@ -4,6 +4,13 @@
  * itself only up to its last durable entry. Only entries of the current term are committed by counting replicas; older
  * ones are committed with them (Raft thesis §3.6.2).
  *
+ * Each follower has a `Progress`. Its `state` says how it gets entries, and its `stream` how far a snapshot is:
+ *
+ *     none → wanted         it needs compacted entries (state `snapshot`), or has lost its state (`needsSnapshot`)
+ *     wanted → inFlight     `takeSnapshotsWanted` asks the node to send one
+ *     inFlight → settling   `reportSnapshot` begins a pause, for the installation or before a retry
+ *     settling → none       the pause ends, or the follower's log matches again
+ *
  * Invariants: R2 (a leader never overwrites its entries), R7 (committed entries are durable), R8 (only entries of the
  * current term are counted), R9 (replication never regresses), R10 (quorums use the latest configuration), R12 (a
  * quorum confirms linearizable reads), R14 (no commands during leadership transfer), R15 (one voter change at a time),
@@ -34,6 +41,7 @@ export function becomeLeader(raft: RaftState): void {
   raft.leadership = {
     followers: new Map(raft.peerIds().map((member) => [member, new Progress(next)])),
     termStart: next,
+    // Followers may commit ahead of the leader only once it has committed this entry (`follower-commit.ts`).
     leaderCommitIndex: next,
     announced: 0,
     ticks: 0,
@@ -81,6 +89,7 @@ function switchToConfig(raft: RaftState, leadership: Leadership, before: Configu
   const peerIds = raft.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
   for (const member of peerIds) {
+    // As after an election, the first probe carries the newest entry, which here is the configuration.
     if (!leadership.followers.has(member)) leadership.followers.set(member, new Progress(log.lastIndex));
   }
   // The acknowledgements so far may form a quorum of the new configuration.
@@ -100,12 +109,13 @@ export function tickLeader(raft: RaftState, leadership: Leadership): void {
     return;
   }
   if (++leadership.ticks % raft.electionTicks === 0) {
+    // `status.ts` counts a follower as in sync if it has the entries up to the older of these two indexes.
     leadership.syncGoals = [leadership.syncGoals[1], raft.log.lastIndex];
   }
   tickTransfer(raft, leadership);
   if (++leadership.heartbeatElapsed < raft.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;
-  // The heartbeats also repeat the round in flight (`read-index.ts`), under a new number.
+  // The heartbeats repeat the round in flight under a new number. Replies to its earlier numbers still count.
   if (leadership.round !== undefined) leadership.newestRound++;
   for (const [member, progress] of leadership.followers) {
     sendHeartbeat(raft, leadership, member, progress);
@@ -121,13 +131,15 @@ export function handleAppendReply(raft: RaftState, leadership: Leadership, messa
     raft.dropInvalid('contradiction', message.from, 'an append reply beyond the log of this leader');
     return;
   }
-  markActive(progress, message.needsSnapshot);
+  recordReply(progress, message.needsSnapshot);
   receiveAck(raft, message.from, message.round);
   if (!message.accepted) {
     const probeIndex = raft.log.findConflictByTerm(message.hintIndex, message.hintTerm);
-    // After a loss of data, two different entries can have the same index and term. So the last entry that seems to
-    // match is sent again, unless it is compacted, and the follower compares its contents (R17).
-    progress.maybeDecrTo(message.match, probeIndex > raft.log.base.index ? probeIndex : probeIndex + 1);
+    // The logs seem to match up to `probeIndex`. But after a loss of data, two different entries can have the same
+    // index and term. So that entry is sent again, unless it is compacted, and the follower compares it (R17).
+    const rejectedIndex = message.match;
+    const resendFrom = probeIndex > raft.log.base.index ? probeIndex : probeIndex + 1;
+    progress.maybeDecrTo(rejectedIndex, resendFrom);
     return;
   }
   const advanced = progress.maybeUpdate(message.match);
@@ -136,6 +148,7 @@ export function handleAppendReply(raft: RaftState, leadership: Leadership, messa
   if (progress.state !== 'replicate' && logsMatch) {
     if (progress.state === 'snapshot') progress.clearSnapshotRequest();
     progress.becomeReplicate();
+    // A restart loses the age of the lease checkpoints, so `LeaderTasks` repeats them when this count changes (L7).
     if (progress.wasAbsent) leadership.rejoinCount++;
     progress.wasAbsent = false;
   }
@@ -152,7 +165,7 @@ export function handleAppendReply(raft: RaftState, leadership: Leadership, messa
 export function handleHeartbeatReply(raft: RaftState, leadership: Leadership, message: HeartbeatReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
-  markActive(progress, message.needsSnapshot);
+  recordReply(progress, message.needsSnapshot);
   receiveAck(raft, message.from, message.round);
   if (!progress.hasUnacknowledged || progress.stalledIntervals === 0) return;
   progress.stalledIntervals = 0;
@@ -182,7 +195,10 @@ export function handleFollowerReachable(raft: RaftState, leadership: Leadership,
   if (progress !== undefined) sendHeartbeat(raft, leadership, member, progress);
 }
 
-/** Returns the members that need a snapshot and can receive it, and marks their snapshots as in flight. */
+/**
+ * Returns the members that need a snapshot, and marks their snapshots as in flight. It omits those that are silent, and
+ * the `pausedFollowers`, which have no space for one.
+ */
 export function takeSnapshotsWanted(raft: RaftState, leadership: Leadership): MemberId[] {
   const wanted: MemberId[] = [];
   for (const [member, progress] of leadership.followers) {
@@ -196,7 +212,8 @@ export function takeSnapshotsWanted(raft: RaftState, leadership: Leadership): Me
 
 /**
  * Records that a snapshot at `index` was sent, or that sending it failed. If the follower still needs it, a pause
- * follows: a long one in which to install it, or a short one before the retry.
+ * follows: an election timeout in which to install it, or at least one whole heartbeat interval before the retry. A
+ * failure is recorded as a snapshot at index 0.
  */
 export function reportSnapshot(raft: RaftState, to: MemberId, index: Index, ok: boolean): void {
   const progress = raft.leadership?.followers.get(to);
@@ -218,7 +235,8 @@ export function maybeCommit(raft: RaftState, leadership: Leadership): void {
 /** A follower that was silent for more than this many ticks may have restarted. */
 const absentTicks = 2;
 
-function markActive(progress: Progress, needsSnapshot: boolean): void {
+/** Records that the follower is alive, and requests or withdraws a snapshot according to its reply. */
+function recordReply(progress: Progress, needsSnapshot: boolean): void {
   if (progress.silentTicks > absentTicks) progress.wasAbsent = true;
   progress.hasResponded = true;
   progress.silentTicks = 0;
@@ -242,7 +260,7 @@ export function broadcastAppend(raft: RaftState, leadership: Leadership): void {
   }
 }
 
-/** The payload limit of a probe. A larger entry waits until the follower has responded. */
+/** Only an append of one huge entry exceeds this. A probe omits such an entry until the follower has responded. */
 const probeBytesMax = 2 * appendBytesMax;
 
 function maybeSendAppend(raft: RaftState, leadership: Leadership, member: MemberId, progress: Progress): void {
@@ -253,7 +271,9 @@ function maybeSendAppend(raft: RaftState, leadership: Leadership, member: Member
       return;
     }
     const hasEntries = progress.next <= log.lastIndex;
-    if (progress.state === 'probe' ? progress.paused : !hasEntries || progress.isFull) return;
+    // Only one probe is in flight, even if it is empty: `sentEntries` sets `paused` until the reply.
+    const mustWait = progress.state === 'probe' ? progress.paused : !hasEntries || progress.isFull;
+    if (mustWait) return;
     let entries = hasEntries ? log.slice(progress.next, log.lastIndex, raft.appendBytesMax) : [];
     // Keep probes small, because an unacknowledged one is soon repeated.
     if (progress.state === 'probe' && totalPayloadBytes(entries) > probeBytesMax) entries = [];

@@ -57,7 +57,7 @@ export class Progress {
   snapshotIndex: Index = 0;
   /** Whether the follower reported that it lost its state. It accepts entries but applies none before a snapshot. */
   needsSnapshot = false;
-  /** Whether the follower is slow and would not be a much faster leader than this member. */
+  /** Whether the follower is slow, and would not lead much faster than this member. `transfer.ts` prefers others. */
   isSlow = false;
 
   constructor(next: Index) {

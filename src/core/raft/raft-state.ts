@@ -78,7 +78,7 @@ export interface Leadership {
   /** The target of a leadership transfer, or `NO_MEMBER`. Invariant: no proposal is accepted while it is set (R14). */
   leadTransferee: MemberId;
   transferElapsed: number;
-  /** How often a follower has resumed replication after a silence long enough for a restart. */
+  /** How often a follower has returned from a silence long enough for a restart. `LeaderTasks` watches it (L7). */
   rejoinCount: number;
   /** The newest round number. Every heartbeat and append carries it. */
   newestRound: number;
@@ -161,7 +161,7 @@ export class RaftState {
   isHalted = false;
   /** The last term whose election a leadership transfer started. It is used only in log messages. */
   transferTerm = 0;
-  /** The members that get heartbeats, but no entries or snapshots, whenever this member leads. */
+  /** The members that lack space. Whenever this member leads, they get heartbeats, but no entries or snapshots. */
   pausedFollowers: readonly MemberId[] = [];
 
   electionElapsed = 0;

@@ -8,8 +8,12 @@
  * 3. A response counts only if it echoes the round's number or a later one. Others were sent before the round began
  *    (etcd-raft #397).
  *
- * A follower sends a `roundRequest` with its boot and a unique context, so it can discard responses meant for an
- * earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
+ * The round yields the *read index*, which a member must apply before it serves the requests. Tickets ascend, so
+ * `ReadTickets` keeps only the highest of each stage: `waiting`, then `inFlight`, then `confirmed`. 0 means none.
+ *
+ * A follower asks the leader for the round with a `roundRequest`. That carries its boot and a *context*, which numbers
+ * these messages, so it can discard responses to earlier ones. If the follower forms a quorum with the leader, as in a
+ * cluster of three, the request replaces the round.
  * Invariants: R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../../base/assert.ts';
@@ -67,7 +71,10 @@ export function beginRound(raft: RaftState): void {
   maybeCompleteRound(raft, leadership.round);
 }
 
-/** The highest index that any member can have committed in this term. A follower may be ahead of the leader. */
+/**
+ * The highest index that any member can have committed in this term. A follower can commit ahead of the leader, up to
+ * the index that the leader has `announced` as durable (`follower-commit.ts`).
+ */
 function currentReadIndex(raft: RaftState, leadership: Leadership): Index {
   return Math.max(raft.commit, leadership.announced);
 }
@@ -106,9 +113,9 @@ export function handleRoundRequest(raft: RaftState, { from, boot, context }: Rou
 }
 
 /**
- * Handles the leader's response, ignoring it if it is stale. If we have already applied the read index, no append needs
- * to arrive before the read is served, so our history is checked here. The entry at the read index has the leader's
- * term.
+ * Handles the leader's response, ignoring it if it is stale. After a loss of data, the leader's history can differ from
+ * ours. An append would reveal that, but if we have already applied the read index, the read is served without one. So
+ * the read index is checked here: it cannot be below what we had committed, and its entry has the leader's term (R17).
  */
 export function handleRoundReply(raft: RaftState, message: RoundReply): void {
   const { tickets } = raft;

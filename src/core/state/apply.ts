@@ -129,7 +129,8 @@ function dispatch(
       raiseFormat(scalars, skipDataFormat);
       return applySkip(kv, scalars, command);
     case 'recover':
-      // This only notes the loss of history. The next leader then proposes `skip` and `beginWait`.
+      // This only notes the loss of history. The next leader then proposes `skip`, to a revision from its clock, and
+      // `beginWait`. `origin` identifies a history in its backups, and that `skip` sets it anew.
       scalars.set('recovery', recoveries.toClock);
       scalars.set('origin', 0);
       return { type: 'done', touched: 1 };
@@ -201,6 +202,7 @@ function finishCommand({ lessor, kv }: StateParts, result: Result | Rejection, o
   return { ok: true, revision, result };
 }
 
+/** A user's name tells its team, so adding or deleting one can change the teams for which space is counted. */
 function* applyAuthChange(users: AuthStore, kv: KvStore, change: AuthChange): Steps<DoneResult | Rejection> {
   const result = users.apply(change);
   if (users.user(change.user) === undefined) kv.teamUsage.removeUser(change.user);

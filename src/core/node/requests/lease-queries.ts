@@ -113,8 +113,8 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent
-   * after a quarter of an election timeout, or a whole one under load.
+   * Fails the requests that have timed out, and retries the rejected ones. Queries to a remote leader can be lost, so
+   * those without a response are resent after a quarter of an election timeout, or a whole one under load.
    */
   expire(nowMs: ActiveTime, hasLeader: boolean, isLeaderRemote: boolean): void {
     const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
@@ -136,9 +136,9 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails the queries that get no prompt response, so that their clients try another member (V13). This member has been
-   * cut off from the cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election
-   * timeouts, because that error ends the sessions of Go clients that require a leader.
+   * This member has been cut off from the cluster for `cutOffMs`. So a query fails after a tenth of an election
+   * timeout, and its client tries another member (V13). As in etcd, renewals fail with "no leader" only after three
+   * election timeouts, because that error ends the sessions of Go clients that require a leader.
    */
   failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
@@ -150,7 +150,7 @@ export class LeaseQueries {
     this.#unsent = this.#unsent.filter((query) => !query.isDone);
   }
 
-  /** Extends the timeouts. Lost queries are still resent on time. */
+  /** Extends the timeouts by the time for which a long command has blocked requests. Resending is not postponed. */
   extendDeadlines(ms: number): void {
     for (const query of this.#pending.values()) query.deadlineMs = addMs(query.deadlineMs, ms);
   }

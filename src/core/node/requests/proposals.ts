@@ -179,7 +179,10 @@ export class Proposals {
     this.#unsent = this.#unsent.filter((proposal) => this.#waiting.has(proposal.seq));
   }
 
-  /** Fails all commands, at shutdown or when the state is invalid. The outcome of those already sent is unknown. */
+  /**
+   * Fails all commands, at shutdown or when the state is invalid. One that was sent may still take effect, so it fails
+   * as `unknown`, or as `stopped`, which implies that too.
+   */
   failAll(reason: RejectReason): void {
     for (const proposal of this.#waiting.values()) {
       this.#fail(proposal, reason !== 'stopped' && proposal.sentTerm !== UNSENT ? 'unknown' : reason);

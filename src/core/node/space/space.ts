@@ -11,7 +11,11 @@
  * - The *quota*, a configured limit on the state's size. The first command that does not fit raises the alarm, and
  *   smaller ones are then rejected too, until enough is free.
  *
- * Before either happens, `HistoryLimit` compacts old revisions. If there are teams, `Shares` also limits each team.
+ * Before either happens, `HistoryLimit` compacts old revisions. If the users are divided into *teams*, each with its
+ * own keys and leases, `Shares` also keeps one team from taking all the space.
+ *
+ * A member's *capacity* is the size of the state at which its shortage would begin. Its *safe capacity* leaves room for
+ * a snapshot's second copy of the state, and its *disk capacity* does so on an otherwise empty disk.
  * Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 
@@ -98,7 +102,10 @@ export class Space {
     return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
   }
 
-  /** Whether a delete could decide if the next write fits. */
+  /**
+   * Whether a delete could decide if the next write fits. The node then keeps followers from committing first, so that
+   * the leader knows of every delete whose client has a response.
+   */
   get isNearQuota(): boolean {
     return this.usedBytes + ampleQuotaBytes > this.#quotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false;
   }
@@ -181,9 +188,11 @@ export class Space {
     }
     const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
     const share = this.#judgeShare(command, bytes);
+    // Each team has a little space for leases and locks that it gets even beyond the quota.
     if (share === 'guaranteed') return true;
     // A team that exceeds its share is rejected without an alarm, which would stop the other teams too.
     if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
+    // While the alarm is raised, even a command that fits is rejected.
     if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
     this.#rejectionTick = this.#ticks;
     if (this.#rejectedBytes === 0 && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
@@ -222,7 +231,10 @@ export class Space {
     if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
   }
 
-  /** Whether the margin is free, and also room for the rejected command, unless clients have stopped sending such. */
+  /**
+   * Whether the used share of the quota is, by the margin, below the share at which the alarm would be raised again.
+   * That is where the rejected command stops fitting, or the whole quota if no command has failed to fit for a while.
+   */
   #isQuotaFreed(): boolean {
     const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
     const alarmRatio = isRecent ? Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes) : 1;

@@ -17,8 +17,8 @@ import {
 } from '../../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../entry.ts';
 
-/** The width of each kind of field. A list starts with its count, and a UTF-8 text with its length. */
-const width = { format: 1, memberCount: 2, id: 8, textLength: 2, urlCount: 1, counter: 6 } as const;
+/** The width of each kind of field. A list starts with its length, and so does a UTF-8 text. */
+const width = { format: 1, listLength: 2, id: 8, textLength: 2, urlCount: 1, counter: 6 } as const;
 const initialFormat = 1;
 const changedFormat = 2;
 const removedNamesFormat = 3;
@@ -79,7 +79,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
   parts.push(
     encodeIds(configuration.voters),
     encodeIds(configuration.learners),
-    uint(members.length, width.memberCount),
+    uint(members.length, width.listLength),
   );
   for (const { id, name, peerUrls } of members) {
     parts.push(
@@ -99,7 +99,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
       uint(origin.seq, width.counter),
     );
     if (format >= removedNamesFormat) {
-      parts.push(uint(removedNames.length, width.memberCount), ...removedNames.map(encodeMemberText));
+      parts.push(uint(removedNames.length, width.listLength), ...removedNames.map(encodeMemberText));
     }
     if (format === formerClustersFormat) parts.push(encodeIds(formerClusters));
   }
@@ -113,9 +113,9 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const reader = new Reader(payload);
   const format = reader.uint(width.format);
   if (format < initialFormat || format > formerClustersFormat) return undefined;
-  const voters = reader.list(width.memberCount, () => reader.id());
-  const learners = reader.list(width.memberCount, () => reader.id());
-  const members = reader.list(width.memberCount, () => ({
+  const voters = reader.list(width.listLength, () => reader.id());
+  const learners = reader.list(width.listLength, () => reader.id());
+  const members = reader.list(width.listLength, () => ({
     id: reader.id(),
     name: reader.text(),
     peerUrls: reader.list(width.urlCount, () => reader.text()),
@@ -156,11 +156,12 @@ export function dataFormatOfMembership(membership: Membership): number {
 
 function requiredDataFormat(format: number | undefined): number {
   if (format === initialFormat) return oldestDataFormat;
+  // One data format introduced both the former clusters and the `skip` command, after which it is named.
   if (format === formerClustersFormat) return skipDataFormat;
   return format === removedNamesFormat ? removedNamesDataFormat : membershipDataFormat;
 }
 
-/** The data format that a log needs before it holds `entries` (D5). */
+/** The data format that a log needs before it holds `entries` (D5). Each payload begins with its own format. */
 export function dataFormatOfEntries(entries: readonly Entry[]): number {
   let dataFormat = oldestDataFormat;
   for (const { kind, payload } of entries) {
@@ -175,12 +176,12 @@ export function dataFormatOfEntries(entries: readonly Entry[]): number {
 
 function readChange(reader: Reader, format: number): LatestChange {
   const number = reader.uint(width.counter);
-  const autoPromote = reader.list(width.memberCount, () => reader.id());
+  const autoPromote = reader.list(width.listLength, () => reader.id());
   const origin = { member: reader.id(), boot: reader.uint(width.counter), seq: reader.uint(width.counter) };
   if (format === changedFormat) return { number, autoPromote, origin };
-  const change = { number, autoPromote, origin, removedNames: reader.list(width.memberCount, () => reader.text()) };
+  const change = { number, autoPromote, origin, removedNames: reader.list(width.listLength, () => reader.text()) };
   if (format === removedNamesFormat) return change;
-  return { ...change, formerClusters: reader.list(width.memberCount, () => reader.id()) };
+  return { ...change, formerClusters: reader.list(width.listLength, () => reader.id()) };
 }
 
 /** Whether the configuration is valid: it has voters, ids ascend, and no member is both voter and learner. */
@@ -201,7 +202,7 @@ function uint(value: number, size: number): Buffer {
 }
 
 function encodeIds(ids: readonly MemberId[]): Buffer {
-  return Buffer.concat([uint(ids.length, width.memberCount), ...ids.map(u64)]);
+  return Buffer.concat([uint(ids.length, width.listLength), ...ids.map(u64)]);
 }
 
 function u64(value: bigint): Buffer {

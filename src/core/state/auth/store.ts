@@ -42,6 +42,7 @@ export const authLimits = {
 
 export type UserPermissions = Readonly<Record<'read' | 'write', Ranges>>;
 
+/** `touched` is 1 if the change had an effect. */
 const done: DoneResult = { type: 'done', touched: 1 };
 const ignored: DoneResult = { type: 'done', touched: 0 };
 
@@ -101,6 +102,7 @@ export class AuthStore extends SmallStore {
         return this.#enable(change.secret);
       case 'disable':
         if (!this.enabled) return ignored;
+        // As in etcd, disabling raises the auth revision, and enabling does not.
         this.#putSettings({ ...this.#settings, enabled: false, revision: this.#settings.revision + 1 });
         return done;
       case 'addUser':
@@ -149,8 +151,8 @@ export class AuthStore extends SmallStore {
     if (user === undefined) return rejectWith('rootUserMissing');
     if (!user.roles.includes(root)) return rejectWith('rootRoleMissing');
     this.#putSettings({ ...this.#settings, enabled: true, tokenKey: Uint8Array.from(tokenKey) });
-    // The authorizer's lease cache was not maintained while authentication was disabled. It compares the ranges in
-    // `#permissionCache` by identity, so replacing them invalidates its entries.
+    // `Authorizer` remembers which of these cached ranges cover all keys of a lease, and has missed the keys attached
+    // while authentication was disabled. It compares the ranges by identity, so replacing them makes it check again.
     this.#permissionCache.clear();
     return done;
   }
@@ -177,6 +179,7 @@ export class AuthStore extends SmallStore {
       this.#sizeBytes -= authQuotaBytes(name);
       this.records.removeRecord(userRecord(user));
     } else if (action === 'changePassword') {
+      // As in etcd, a user that was created without a password cannot be given one.
       const hash = user.withoutPassword ? user.hash : Uint8Array.from(secret);
       this.#putUser({ ...user, hash, since: this.#incrementRevision() });
     } else if (action === 'grantRole') {

@@ -7,6 +7,9 @@
  * - An *unsynced* watcher may have events from its `nextRevision` to its `lastRevision`. Its owner calls `pull`
  *   whenever the client can take more, until the watcher is synced again.
  *
+ * A `pull` returns the events of several revisions, or else steps that read one *large* revision, in which more than
+ * `scansPerStep` changes may match. A watcher's *span* is the range of such changes in the revision that woke it.
+ *
  * The history can have *gaps*, which are revisions that never existed in it (`skip.ts`), and `roundUp` moves a revision
  * past one. Streams, encoding and progress timers belong to the API layer.
  * Invariants: W1 (events are ordered), W2 (unique), W3 (complete), W4 (atomic per revision), W5 (resumable), W6
@@ -81,7 +84,10 @@ export class WatchHub {
   waking = false;
   /** Changes scanned per step. A revision with more changes is read in steps. Tests lower it. */
   scansPerStep = scansPerStep;
-  /** The target revision while `advanceInSteps` is matching watchers. */
+  /**
+   * The target revision while `advanceInSteps` is matching watchers. A watcher that is added meanwhile has missed part
+   * of that, so it must read up to this revision itself.
+   */
   #advancingTo: number | undefined;
 
   constructor(history: History) {
@@ -179,7 +185,8 @@ export class WatchHub {
     const matches: Watcher[] = [];
     const pauses = new PauseCounter(this.scansPerStep);
     this.#advancingTo = to;
-    // This loop pauses, so it only notes each watcher's matches. They take effect together after it.
+    // This loop pauses, so it only notes in each watcher its first and last matching revision. `commitMatches` then
+    // turns these into its `nextRevision` and `lastRevision`, for all watchers in one step.
     for (let revision = this.#history.roundUp(from); revision <= to; revision = this.#history.roundUp(revision + 1)) {
       const changes = this.#history.versionsAt(revision);
       for (let at = 0; at < changes.length; at++) {
@@ -192,8 +199,7 @@ export class WatchHub {
             watcher.matchFrom = at;
             matches.push(watcher);
           }
-          // A revision can have a million changes. Knowing which of them match saves the first `pull` from scanning
-          // all.
+          // A revision can have a million changes. The span [matchFrom, matchTo) saves `pull` from scanning them all.
           if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
           watcher.lastMatch = revision;
         });
@@ -305,7 +311,8 @@ export class WatchHub {
     const events: EventView[] = [];
     let bytes = 0;
     const changed = this.#findChanged(watcher, first, last);
-    // Without that list, every revision is visited. With it, only those that `pop` returns, oldest first.
+    // If the key index has listed the revisions that changed the watcher's keys, `pop` visits only those, oldest first.
+    // Otherwise `changed` is undefined, and every revision is scanned.
     const end = changed === undefined ? Math.min(last + 1, first + watchRevisionsPerPullMax) : last + 1;
     let next = changed === undefined ? first : (changed.pop() ?? end);
     let scanned = 0;

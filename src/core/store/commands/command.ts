@@ -222,8 +222,9 @@ export interface Bump {
 }
 
 /**
- * Moves the store to a revision from the clock, so that lost revisions, which clients may hold as fencing tokens, are
- * not issued again. It is the first command of a leader's term (docs/internals/recovery.md).
+ * Moves the store ahead to a revision that the leader computes from the time of day. After a loss of history, clients
+ * may hold lost revisions as fencing tokens, and these are thus not issued again. It is normally the first command of
+ * a leader's term (docs/internals/recovery.md).
  */
 export interface Skip {
   readonly type: 'skip';
@@ -284,7 +285,7 @@ export type Command =
   | ShortenWait
   | RecordLockTtl;
 
-/** A command as stored in an entry. `caller` is set only when authentication is enabled. */
+/** A command as stored in an entry. `Authorizer.proposalCaller` decides whether it has a `caller`. */
 export interface OriginatedCommand {
   readonly origin: Origin;
   readonly command: Command;

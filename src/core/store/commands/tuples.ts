@@ -5,6 +5,10 @@
  *
  *     [member, boot, seq, (caller tag, user, since), kind, …the command's fields]
  *
+ * Kinds and caller tags share one range of numbers, so the fourth value, the *first tag*, tells whether a caller
+ * follows. It also tells which releases can read the command (`requiredEntryFormat`), without decoding the rest.
+ *
+ * A number is written with `int`. It is read with `int()`, or with `count()` if a negative value is malformed.
  * Decoders treat their input as untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
  *
  * A txn can be so large that converting it at once would delay heartbeats. It therefore has a second encoder and
@@ -56,7 +60,7 @@ export function encodeCommand({ origin, command, caller }: OriginatedCommand): U
   const kind = KIND[commandKind(command)];
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
   if (caller !== undefined) {
-    // The first tag must tell which entry format the command needs, so the newer kinds have a caller tag of their own.
+    // Kinds above the caller tags are newer than those below. They have their own tag, so the first tag shows that.
     tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
   }
   tuple.push(kind);
@@ -318,10 +322,10 @@ function readRange(fields: TupleReader): Range {
  */
 function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
   const compares = readCompares(fields, depth);
-  const read = (op: TupleReader): TxnOp => {
-    const kind = op.count();
+  const read = (opFields: TupleReader): TxnOp => {
+    const kind = opFields.count();
     pauses.count();
-    return kind === KIND.txn ? readTxn(op, depth + 1, pauses) : readOp(op, kind);
+    return kind === KIND.txn ? readTxn(opFields, depth + 1, pauses) : readOp(opFields, kind);
   };
   return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
 }
@@ -378,6 +382,7 @@ function* readTxnInSteps(fields: TupleReader, depth: number, pauses: PauseCounte
   const compares = readCompares(fields, depth);
   const success = yield* readOpsInSteps(fields.inner(), depth, pauses);
   const failureFields = fields.inner();
+  // An empty branch needs no generator.
   const failure = failureFields.done ? [] : yield* readOpsInSteps(failureFields, depth, pauses);
   return { type: 'txn', compares, success, failure };
 }
@@ -408,6 +413,7 @@ function readBeginWait(fields: TupleReader): BeginWait {
 function readChangeMember(fields: TupleReader): ChangeMember {
   const [action, member] = [fields.choice(memberActions), fields.uint64()];
   const peerUrls = readStrings(fields.inner());
+  // The name is optional. Any further strings are ignored.
   const [name] = readStrings(fields);
   return { type: 'changeMember', action, member, peerUrls, ...(name === undefined ? {} : { name }) };
 }

@@ -72,6 +72,7 @@ export class KeyLoader {
     if (this.#remaining === 0) return true;
     const runs = yield* this.#loaded.sortRuns();
     for (const run of runs) {
+      // The run's arrays are garbage after loading. The server's memory monitor reads this count to collect them.
       blocks.releasedBytes += runBytes(run);
       if (!(yield* this.#addToHistory(run, start))) return false;
     }
@@ -139,14 +140,15 @@ export class KeyLoader {
 
   /**
    * Takes one step's versions from the merge. Each either continues the batch's last key, or begins a new key. Returns
-   * the cost in key bytes, or undefined if a version is inconsistent. It reads the blocks directly, so that the usual
-   * version needs no object.
+   * the cost in key bytes, with a fixed charge per version, or undefined if a version is inconsistent. It reads the
+   * blocks directly, so that the usual version needs no object.
    */
   #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
     const { keys } = this.#index;
     const { blocks } = keys;
     const batch = this.#batch;
-    const { first, newest } = batch;
+    // The batch's key i has the slot `firstSlot + i`. `newest[i]` is its newest address so far, stored as an int32.
+    const { first: firstSlot, newest } = batch;
     let last = batch.count - 1;
     let bytes = 0;
     let tombstoneBytes = 0;
@@ -156,6 +158,7 @@ export class KeyLoader {
       const word = wordOffset(address);
       const flags = flagsAt(words, word);
       const keyLength = keyLengthAt(words, word);
+      // The address of this key's previous version, or 0 if this version begins a new key.
       const previous = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
       // A version without these flags is the put that created its key, which needs no check if nothing precedes it.
       const isFirstPut = previous === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
@@ -164,16 +167,17 @@ export class KeyLoader {
         batch.endKey();
         last = batch.count++;
         tombstoneBytes += deletionBytes(keyLength);
-      } else keys.addOlder(first + last, previous);
+      } else keys.addOlder(firstSlot + last, previous);
       const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
       this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
       this.#lastLiveBytes = liveBytes;
       // The version was copied into its block before its slot was known.
-      words[word + headerWords.slot] = first + last;
+      words[word + headerWords.slot] = firstSlot + last;
       newest[last] = address;
       batch.lastFlags = flags;
       bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
     }
+    // Room for each key's tombstone is reserved, so that a delete never fails (S5).
     keys.reserveDeletionBytes(tombstoneBytes);
     return bytes;
   }

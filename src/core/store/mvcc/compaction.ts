@@ -192,7 +192,8 @@ export class Compaction {
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
     const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
-    // The last visited version is still the key's value at `position`, unless it is a tombstone (`version` 0).
+    // The last visited version is still the key's value at `position`, unless it is a tombstone (`version` 0). Only
+    // versions below the compacted revision are ever removed.
     return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
   }
 

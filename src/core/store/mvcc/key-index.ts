@@ -74,7 +74,7 @@ export class KeyIndex {
   readonly #lookup: SlotHashTable;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
-  /** Two further indexes speed up the queries for locks: one in key order, and one in the order of creation. */
+  /** Two further indexes speed up the queries for locks: `locks` in key order, and `queues` in order of creation. */
   readonly locks: LockIndex;
   readonly queues = new QueueCache();
   /** A running count of work, to decide when to yield. Writing a value below 2 KiB adds 1, and a read adds less. */
@@ -110,7 +110,10 @@ export class KeyIndex {
     return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
   }
 
-  /** Adds a version to a key. `previous` is its current newest version, if any. `hash` may be passed from `seek`. */
+  /**
+   * Adds a version to a key. `previous` is its current newest version, if any, and `compacted` the compacted revision.
+   * `hash` may be passed from `seek`.
+   */
   append(previous: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): VersionAddress {
     this.work += valueCost(content.value.length);
     assert(
@@ -140,9 +143,10 @@ export class KeyIndex {
       const version = this.keys.newest(slot);
       const { block, at, keyLength } = version;
       this.locks.restore(slot, version);
+      // The hash table reads the key's bytes in place, in the version's block.
       this.#lookup.restore(slot, block.bytes, keyStartAt(block, at), keyLength, block.view);
     }
-    // `append` takes a range of slots. Those between two dead keys are live.
+    // `SlotTree.append` takes a range of slots [from, to). `dead` ascends, and the slots between two of them are live.
     let next = first;
     for (const slot of dead) {
       this.#live.append(next, slot);
@@ -243,7 +247,8 @@ export class KeyIndex {
     const readValues = (slots: readonly KeySlot[]): KeyVersion[] => {
       const versions: KeyVersion[] = [];
       for (const slot of slots) {
-        const version = end !== undefined && keys.compare(slot, end, 0) > 0 ? undefined : keys.valueAt(slot, revision);
+        const isAfterEnd = end !== undefined && keys.compare(slot, end, 0) > 0;
+        const version = isAfterEnd ? undefined : keys.valueAt(slot, revision);
         if (version !== undefined) versions.push(version);
       }
       return versions;

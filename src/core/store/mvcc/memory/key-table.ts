@@ -159,6 +159,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     return this.newest(slot).key;
   }
 
+  /** Compares the slot's key with `key`, skipping `knownPrefix` bytes that are known to be equal (`compareKeyAt`). */
   compare(slot: KeySlot, key: ByteString, knownPrefix: number): number {
     const address = this.#newestAddress(slot);
     return compareKeyAt(this.blocks.blockAt(address), wordOffset(address), key, knownPrefix);
