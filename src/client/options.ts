@@ -1,4 +1,7 @@
-/** Client options, with their defaults and validation. */
+/**
+ * Client options, with their defaults and validation. The certificate in a cluster file may belong to a *team*, which
+ * can use only the keys under its own prefix (team.ts).
+ */
 
 import { clusterFileVariable } from '../credentials/cluster-file.ts';
 import { checkCall, checkFields } from './arguments/check.ts';
@@ -67,7 +70,7 @@ export interface ClusterFileOptions extends Omit<ClientOptions, 'endpoints'> {
   readonly endpoints?: readonly string[] | undefined;
 }
 
-/** The names in `ClusterFileOptions`, for usages. */
+/** The names in `ClusterFileOptions`, for the argument checks and their error messages. */
 export const clientOptions =
   'endpoints, clusterFile, tls, auth, namespace, label, timeout, prefer, discover, ' +
   'ping, pingTimeout, connectTimeout, maxBlocked, clock, connect';
@@ -86,6 +89,7 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
   const options = applyEnvironment(given, env);
   const { auth, prefer = 'any' } = options;
   checkFields('auth', auth, 'user, password, token');
+  // leasectl adds `names` (`NamedTlsOptions`), which is no public option. It is blanked so that the check accepts it.
   checkFields('tls', { ...options.tls, names: undefined }, 'ca, cert, key, serverName, verify, onCertificateError');
   const file = options.clusterFile ? new ClusterFileSource(options.clusterFile) : undefined;
   const currentTls = file && ((): TlsOptions => ({ ...file.tls, ...options.tls }));
@@ -107,6 +111,7 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
   return {
     endpoints: [...new Set(endpoints)],
     namespace: resolveNamespace(options.namespace, teamUser),
+    /** The team's number, which is the top 16 bits of the ids of its leases. */
     team: teamUser?.number,
     timeoutMs: durationMs(options.timeout ?? 5_000, 'timeout'),
     connectMs: durationMs(options.connectTimeout ?? 3_000, 'connectTimeout'),
@@ -139,7 +144,7 @@ function applyEnvironment(given: ClusterFileOptions | undefined, env: NodeJS.Pro
  * authentication, and discovered addresses would bypass its proxies.
  */
 function confineToChaosCluster(options: ClusterFileOptions, supplied: readonly string[]): ClusterFileOptions {
-  // A simulated cluster is not on the network.
+  // Only a simulated clock has `advanceUntil`, and a simulated cluster is not on the network.
   if (options.clock?.advanceUntil !== undefined) return options;
   const { clusterFile, tls, auth, discover, ...rest } = options;
   // If the application names some of the temporary cluster's endpoints, it gets only those.
@@ -152,7 +157,10 @@ export interface ThreadSettings {
   readonly maxBlockedMs: number;
   /** The options of the thread's own client, with the present endpoints and certificates of any cluster file. */
   readonly fixedOptions: ClientOptions;
-  /** The same with the path of the cluster file, if any. The thread prefers these, to follow changes of the file. */
+  /**
+   * The same with the path of the cluster file, if any, so that the thread follows changes of the file. The application
+   * may have deleted the file or dropped its privileges by then, and the thread then uses `fixedOptions`.
+   */
   readonly fileOptions: ClusterFileOptions | undefined;
 }
 
@@ -166,7 +174,7 @@ function resolveThread(
   if (maxBlockedMs === 0) {
     throw invalidArgument("maxBlocked is 0; omit it, or give a time, as in { maxBlocked: '60s' }");
   }
-  // Simulated time stands still while the event loop is blocked.
+  // A simulated clock stands still while the event loop is blocked, so no lease can expire and no thread is needed.
   if (clock?.advanceUntil !== undefined) return undefined;
   if (clock !== undefined || connect !== undefined) {
     throw invalidArgument('maxBlocked cannot be combined with clock or connect, which a worker thread cannot call');

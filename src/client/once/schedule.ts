@@ -65,6 +65,7 @@ export class Schedule implements AsyncDisposable {
   readonly #stopRun = new AbortController();
   readonly #mirror: JobMirror;
   readonly #positions: PositionTracker;
+  /** How this instance's runs have ended. From that and the job's record, `standingOf` derives its next turn. */
   readonly #ownRuns: OwnRuns = {};
   /** Resolves when `#loop` has ended. */
   #done: Promise<void> | undefined;
@@ -139,7 +140,8 @@ export class Schedule implements AsyncDisposable {
       const value = withAttempts(isStored ? state : withPosition(state, cron, afterMs, { catchUpMs }), attempts);
       if (await this.#store.writeSchedule(value, state, { signal })) {
         if (!isStored) this.#positions.markStored();
-        // The instance that made the last run goes first. The writer counts as such, so a lone instance is punctual.
+        // The instance that made the last run has the first turn. The one that stores the schedule takes that role, so
+        // that an instance that runs alone does not wait for others.
         this.#ownRuns.last = { token: state.record?.lastRun.token, succeeded: true };
         return this.#mirror.invalidate();
       }

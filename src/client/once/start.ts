@@ -3,6 +3,10 @@
  * decided to run an occurrence. This takes the job's lock, and records the start on condition that the keys are still
  * as they were read. So of several callers that have decided alike, only one runs the job.
  *
+ * An *occurrence* is what the job runs once for. It is either a name that the caller gives, or it has a `startMs`: a
+ * period of the option `every`, or a time of a cron expression. The job's *record* lists recent names in `named`, has
+ * the latest period or time in `period`, and summarizes the earlier ones in `past`.
+ *
  * A start can be recorded although its job never runs: the response may be lost, or the lock just after the write.
  * Others cannot tell that from a crash. The caller can (`isOwnStart`), and starts again without using up an attempt.
  * Invariants: F11 (an occurrence runs once), F12 (runs do not overlap), F14 (a scheduled time runs once).
@@ -41,9 +45,9 @@ export interface StartRequest {
   readonly occurrence: Occurrence;
   /** How far the cluster's time is ahead of the caller's clock. */
   readonly offsetMs: number;
-  /** Set for a job with `every`. */
+  /** Set for a job with `every`: the caller's clock, corrected by the cluster (job-time.ts). */
   readonly time?: JobTime | undefined;
-  /** Set for a job with an expression. */
+  /** Set for a job with a cron expression. */
   readonly cron?: Cron | undefined;
   /** The number of the attempt; by default one more than the last. */
   readonly attempt?: number | undefined;
@@ -109,6 +113,7 @@ export class Starter {
       const isUnwritten = modRevision === undefined && !mayHaveApplied;
       if (isUnwritten) {
         this.#tokens.delete(held.token);
+        // On etcd, `beginPeriod` has granted a lease for this record, which nobody will now read.
         await time?.revokeLeases?.((lease) => lease === record.period?.lease);
       }
     }
@@ -156,6 +161,7 @@ export class Starter {
   }
 }
 
+/** With `every` on etcd, `time.stamp` grants a lease whose remaining TTL later shows the record's age. '0' is none. */
 async function beginPeriod(request: StartRequest, run: JobRun, settings: CallSettings): Promise<PeriodRecord> {
   const { time, state } = request;
   const [startMs, last] = [request.occurrence.startMs as number, state.record?.period];

@@ -142,6 +142,7 @@ export class Partitions implements AsyncDisposable {
         throw hasCode(error, 'lease_not_found') ? withFlags(error, { retryable: true }) : error;
       }
     };
+    // Like a campaign in an election, a join keeps retrying while the cluster has an alarm.
     const waitOptions = { ...options, subject: request.subject, isCampaign: true };
     return Wait.run(context, waitOptions, (wait) => wait.retry(() => attempt(wait.signal)));
   }

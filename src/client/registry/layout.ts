@@ -87,7 +87,8 @@ const grpcNaming: Layout = {
   },
   decode: (_service, bytes, id) => {
     const fields = parseFields(bytes);
-    if ((fields.get('leaseholdid') ?? id) !== id) return undefined;
+    const belongsToOtherService = (fields.get('leaseholdid') ?? id) !== id;
+    if (belongsToOtherService) return undefined;
     const addr = fields.get('addr');
     const op = fields.get('op') ?? 0;
     if (typeof addr !== 'string' || addr === '' || op !== 0) return undefined;

@@ -76,6 +76,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     const deadline = Deadline.of(context, settings);
     // A program may register thousands of keys at once, so `starting` limits the first puts that are in progress.
     if (!starting.tryAcquire(1)) await context.calls.waitForPermit(starting, 1, deadline);
+    // While the cluster responds, the limiter extends the default timeout of the registrations that still wait.
     let hasResponse = true;
     try {
       const leaseSource = createLeaseSource(parts, session ?? ttl ?? defaultSessionTtl);

@@ -115,6 +115,7 @@ export class BatchingChannel implements Channel {
     this.#lastSentMs = nowMs;
     const { metadata } = first.options;
     const needsStream = shared.length > 1 || (this.#reuseMs > 0 && this.#busyRequests >= busyRequestsMin);
+    // Undefined while it is unknown whether the server has the service.
     const isServed = this.#features.has(paths.batch);
     let stream: BatchStream | undefined;
     if (isServed === true) stream = this.#findIdleStream(metadata) ?? (needsStream ? this.#open(metadata) : undefined);

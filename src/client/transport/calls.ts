@@ -223,7 +223,10 @@ export class Calls {
     return needsNewToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
   }
 
-  /** Records the error of a call or stream, which may invalidate the token or mark the member as failed. */
+  /**
+   * Records the error of a call or stream, which may invalidate the token or mark the member as failed. An error that
+   * another member would return too, such as a denied permission, counts as a response and so as a success.
+   */
   reportError(channel: Channel, metadata: Metadata, error: LeaseError): void {
     if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
     else if ((error.retryable && !isRecoveryWait(error)) || error.code === 'corrupt') {
@@ -272,7 +275,8 @@ export class Calls {
     const verifying = plan.kind === 'once' ? channel.verify?.() : undefined;
     if (verifying !== undefined) await this.#awaitVerification(channel, verifying, deadline);
     if (this.#closed.aborted) throw closedError('the client');
-    // A call that can be repeated on another member does not spend its whole timeout on one that is silent.
+    // A call that can be repeated on another member does not spend its whole timeout on one that is silent. So the
+    // response must begin within `timeoutMs`, and be complete within `wholeMs`.
     const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
     const wholeMs = deadline.timeoutMs;
     const timeoutMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
@@ -355,6 +359,7 @@ function mentionProcessPause(error: LeaseError, lateMs: number): LeaseError {
   return new LeaseError(code, text, { retryable, mayHaveApplied, cause });
 }
 
+/** A `range` without an end reads a single key. */
 function isSmallCall(name: CallName, request: object): boolean {
   return name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
 }

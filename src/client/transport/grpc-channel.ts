@@ -126,6 +126,7 @@ class GrpcConnection implements MemberConnection {
   readonly endpoint: string;
   readonly #client: grpc.Client;
   readonly #calls = new Set<{ cancel(): void }>();
+  /** Explains a failed TLS handshake. It is defined exactly if the connection uses TLS. */
   readonly #diagnosis: TlsDiagnosis | undefined;
   #isClosed = false;
   #onIdle: (() => void) | undefined;

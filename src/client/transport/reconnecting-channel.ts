@@ -68,15 +68,16 @@ export class ReconnectingChannel implements Channel {
   #moveTimer: Timer | undefined;
   /** When `ready` last opened a new connection, in monotonic ms, and how long the next must wait after that. */
   #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
-  /** When the last request that got a response was sent. */
+  /** When the last request that got a response was sent. `verify` skips its health check while this is recent. */
   #verified: Instant | undefined;
+  /** The health check of `verify` that is in progress, which concurrent writes share. */
   #verifying: Promise<void> | undefined;
   /**
    * The connection on which a learner (a member without a vote) has rejected a call since the last `ready`. A learner
    * passes health checks, so only this shows that the connection must be replaced.
    */
   #learner: MemberConnection | undefined;
-  /** The connection on which the member has refused the user, until a call on it succeeds. */
+  /** The connection on which the member refused the user, until a call on it succeeds. See `#checkCredentials`. */
   #refused: MemberConnection | undefined;
 
   constructor(endpoint: string, dialer: Dialer) {
@@ -102,7 +103,8 @@ export class ReconnectingChannel implements Channel {
     const chosen = await race(systemClock, attempts, isNew ? slowFirstConnectMs : undefined);
     if (chosen !== undefined && chosen !== old && this.#current === old) this.#switchTo(chosen);
     for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
-    // If none works, the old one is kept, provided that its member has responded at all. Otherwise this rejects.
+    // If none works, the old one is kept, even if its member does not serve. But if that member has not responded at
+    // all, `health` has rejected, and so does this call.
     if (chosen === undefined) await health;
     this.#verified = start;
   }
@@ -201,7 +203,10 @@ export class ReconnectingChannel implements Channel {
     if (isServing) for (const [sink] of outdated) sink.outdated?.();
   }
 
-  /** Called after a failure. An outdated connection would then only reconnect in vain, so it is replaced unchecked. */
+  /**
+   * Replaces an outdated connection without the health check of `#checkCredentials`. That is for one that has failed or
+   * been refused, because it would only reconnect in vain with its old credentials.
+   */
   #replaceIfOutdated(): void {
     if (!this.#isOutdated()) return;
     this.#switchTo(this.#open());

@@ -19,7 +19,7 @@ export interface Subscriber {
   created(revision: bigint): void;
   /** Receives events or a progress notification for this watch. */
   answered(response: WatchResponse): void;
-  /** Receives stream-wide progress, which may be ahead of events still in flight. */
+  /** Receives stream-wide progress. It may be ahead of events in flight, so a watch must not resume from it. */
   onStreamProgress?(response: WatchResponse): void;
   /** The start revision is compacted. The watch is no longer on the stream. */
   compacted(response: WatchResponse): void;
@@ -168,8 +168,9 @@ export class WatchStream implements StreamSink {
     if (call === undefined || this.#awaitingDrain || this.#closed) return;
     for (const item of this.#outbox) {
       this.#outbox.delete(item);
-      if ('request' in item) this.#creating.push(item);
-      const bytes = 'request' in item ? encode('WatchRequest', { createRequest: item.request(this.#server) }) : item;
+      const isSubscriber = 'request' in item;
+      if (isSubscriber) this.#creating.push(item);
+      const bytes = isSubscriber ? encode('WatchRequest', { createRequest: item.request(this.#server) }) : item;
       if (call.write(bytes)) continue;
       this.#awaitingDrain = true;
       void call.whenWritable().then(() => {

@@ -66,9 +66,12 @@ export class Lessor implements LeaseAttachments {
   /** The remaining TTL at the last checkpoint, or 0 without one. */
   readonly #remainingMs = new Float64Column();
   readonly #attached: AttachedKeys;
-  /** The number of leases for each team's number, from `teamNumberMin` on. */
+  /** The number of leases of each team, by the team's number (`proto/team.ts`) minus `teamNumberMin`. */
   readonly #teamCounts = new Int32Array(teamsMax);
-  /** Incremented whenever a lease is granted or revoked, or a key is attached or detached. */
+  /**
+   * Incremented whenever a lease is granted or revoked, or a key is attached or detached. Work that reads the table in
+   * steps, as in `list.ts`, compares it to notice a change between them.
+   */
   changeCount = 0;
   #lastStamp = 0;
   /** Key-bound leases that have lost their last key since `takeEmptied`. */
@@ -271,7 +274,7 @@ export class Lessor implements LeaseAttachments {
     return true;
   }
 
-  /** Completes the restore. Returns false if a lease has a stamp that was never issued. */
+  /** Completes the restore with the checksum of the loaded leases. Returns false if one has a stamp never issued. */
   finishRestore(lastStamp: number, sum: RecordSum): boolean {
     if (lastStamp < this.#lastStamp) return false;
     this.#lastStamp = lastStamp;
@@ -298,6 +301,7 @@ export class Lessor implements LeaseAttachments {
   #fill(slot: number, stamp: number, grantedMs: number, remainingMs: number): void {
     this.#stamps.set(slot, stamp);
     this.#grantedMs.set(slot, grantedMs);
+    // A column allocates its memory at the first write, which is saved while no lease has a checkpoint.
     if (remainingMs !== 0) this.#remainingMs.set(slot, remainingMs);
     this.#countForTeam(slot, 1);
   }

@@ -95,7 +95,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
 
 /**
  * Whether to find the leases through the keys. Every page then reads all keys in the ranges, so this is chosen only if
- * all pages together read no more than a few keys per lease.
+ * all pages together read no more than four keys for each lease in the table.
  */
 function hasFewKeys(lessor: Lessor, index: KeyIndex, ranges: Ranges, countMax: number): boolean {
   const keyCount = ranges.reduce((sum, interval) => sum + index.countLive(interval), 0);

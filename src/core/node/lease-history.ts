@@ -45,7 +45,7 @@ export type Incident =
 export class LeaseHistory {
   /** The node's time at the last turn. All times here are on this clock, which runs during stalls and freezes. */
   hostMs = 0;
-  /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
+  /** The same instant on the API layer's monotonic clock, for converting times to it. Undefined before any turn. */
   monoMs: number | undefined;
   /** The end of the log when the state was loaded. Entries up to it are replayed, so their true times are unknown. */
   #replayedTo: Index | undefined;

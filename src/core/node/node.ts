@@ -174,7 +174,10 @@ export class Node {
     this.#wake();
   }
 
-  /** Whether a `localBarrier` input may soon lead to a newer state. That is not so during a long command. */
+  /**
+   * Whether entries that have arrived may be applied in a moment, so that a read of the local state should first wait
+   * for them with a `localBarrier` input. That is not so during a long command.
+   */
   get mayApplySoon(): boolean {
     if (this.#applier.busy) return false;
     return this.#machine.appliedIndex < this.raft.expectedCommit || this.queue.hasMoreThanTicks;
@@ -265,6 +268,7 @@ export class Node {
   /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
   #processReady(ready: Ready, nowMs: ActiveTime): void {
     for (const message of ready.messages) {
+      // `timeoutNow` tells the successor in a leadership transfer to campaign, so the leases' TTLs are sent first.
       if (message.type === 'timeoutNow') this.#leaderTasks.sendTtls(message.to, this.#ports);
       this.#ports.peers.send(message.to, message);
     }
@@ -298,6 +302,7 @@ export class Node {
     this.corruptionChecker.onEntryApplied(machine);
     if (entry.term > termBefore) proposals.onTermApplied(entry.term, nowMs);
     for (const { origin, command, outcome } of applied) {
+      // The clock advances only between turns, so a later time shows that the entry took several.
       leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
       this.#proposer.onCommandApplied(origin);
       proposals.resolve(origin, outcome);
@@ -485,6 +490,7 @@ export class Node {
     this.space.tick(nowMs);
     if (this.health.isCutOff) this.#clients.failWhileCutOff(this.health.cutOffMs, nowMs);
     if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
+    // Requests cannot proceed while a long command is applied, so that time is added to their timeouts.
     const blockedMs = this.#applier.tick(nowMs);
     if (blockedMs > 0) this.#clients.extendDeadlines(blockedMs);
     this.#clients.expire(nowMs, this.raft, this.#machine);

@@ -154,7 +154,8 @@ export class CheckpointScheduler {
   }
 
   #schedule(slot: number, atMs: LeaseTime): void {
-    // A renewal can also move the checkpoint earlier, if it was due more than half a TTL from now.
+    // `postpone` is cheaper, but ignores an earlier time. A renewal gives one if the checkpoint was due more than half
+    // a TTL from now.
     if (this.#wheel.has(slot) && atMs >= this.#wheel.dueAt(slot)) this.#wheel.postpone(slot, atMs);
     else this.#wheel.set(slot, atMs);
   }

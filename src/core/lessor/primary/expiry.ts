@@ -100,7 +100,7 @@ export class Expiry {
     else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));
   }
 
-  /** Extends the deadline of a lease, whether or not it is tracked yet. Costs one array write. */
+  /** Extends a lease's deadline, at the cost of one array write. Unlike `track`, it puts no lease into the wheel. */
   extend(slot: number, deadlineMs: LeaseTime): void {
     this.#wheel.postpone(slot, deadlineMs);
   }
@@ -132,6 +132,7 @@ export class Expiry {
       const leases = slots.map((slot) => ({ id: this.#table.idAt(slot), stamp: this.#table.stampAt(slot) }));
       commands.push({ type: 'expire', term, leases });
     }
+    // A limit of 0 suspends expiry, as during a freeze. That time must not count toward doubling the limit.
     const isThrottled = commandsMax > 0 && this.#wheel.dueCount > 0;
     this.#throttledSinceMs = isThrottled ? (this.#throttledSinceMs ?? dueMs) : undefined;
     return commands;

@@ -93,6 +93,7 @@ export class Primary<Key> {
   readonly #table: LeaseTable;
   readonly #queries = new QueryQueue<Key>();
   readonly #revokes = new PendingRevokes();
+  /** The keys that this leader's unapplied entries may put or delete, for `#needsReadIndex`. */
   #writes = new PendingWrites();
   /** Kept on every member, because a promotion starts from it. */
   readonly remainingTtls: RemainingTtls;
@@ -102,7 +103,7 @@ export class Primary<Key> {
   #dueMs: DueTime = TIME_ZERO;
   /** The response to the last renewal. Most leases have the same TTL, so reusing it saves an allocation. */
   #renewResponse: LeaseResponse & { readonly type: 'alive' } = { type: 'alive', grantedMs: 0, remainingMs: 0 };
-  /** The deadlines of the leases that expired since the last `appliedTo`. */
+  /** The deadlines of the leases that expired since the last `appliedTo`, which reports them to `observeLag`. */
   #expiredDeadlinesMs: LeaseTime[] = [];
 
   constructor(options: PrimaryOptions, table: LeaseTable, leaseMs: LeaseTime = TIME_ZERO) {
@@ -379,7 +380,8 @@ export class Primary<Key> {
   onRevoked(slot: number): void {
     if (this.#leaderState === undefined) return;
     const { decisions, expiry, checkpoints, clears } = this.#leaderState;
-    const deadlineMs = decisions.onRevoked(slot) ? expiry.deadlineMsOf(slot) : undefined;
+    const wasExpiring = decisions.onRevoked(slot);
+    const deadlineMs = wasExpiring ? expiry.deadlineMsOf(slot) : undefined;
     expiry.remove(slot);
     checkpoints.remove(slot);
     clears.remove(slot);

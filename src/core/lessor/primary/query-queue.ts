@@ -4,11 +4,14 @@
  * 1. `#unconfirmed`, until a round has confirmed that this member still leads. The round also gives it a *read index*,
  *    up to which the log may have been committed. A query from a follower may arrive with one, and skips this list.
  * 2. `#queue`, until `takeReady` passes it to `Primary`, which usually responds at once.
- * 3. Otherwise `Primary` puts it back. It *defers* the query until its read index is applied, for example because the
- *    lease is unknown and its grant may be among those entries. Or it *blocks* the query while a command for its lease
- *    is pending. Either way, a later `takeReady` returns it again.
+ * 3. Otherwise `Primary` puts it back into one of two lists, and a later `takeReady` returns it again:
+ *    - `#deferred`, until its read index is applied, for example because the lease is unknown and its grant may be
+ *      among those entries. If that grant is applied sooner, a renewal moves on to `#unblocked`.
+ *    - `#blocked`, while a command for its lease is pending. It then moves on to `#unblocked`.
  *
- * A waiting query delays no other lease, and the confirmed renewals of one lease keep their order.
+ * A deferred or blocked query does not hold up `#queue`, so other leases are served meanwhile. The confirmed renewals
+ * of one lease keep their order, as a keep-alive stream promises: `Primary` puts a renewal behind one of its lease that
+ * waits (`hasDeferredRenewal`, `isBlocked`), and `takeReady` returns those that have waited first.
  * Invariants: L14 (expiry in bounded batches).
  */
 
@@ -56,15 +59,19 @@ export class QueryQueue<Key> {
   /** The confirmed queries, in order of confirmation. Those before `#start` have been taken. */
   #queue: ReceivedQuery<Key>[] = [];
   #start = 0;
+  /**
+   * Taken only from the front. Read indexes mostly ascend, but a follower's query can get ahead of one whose round
+   * began earlier. That one then waits for the higher index too.
+   */
   #deferred: ReceivedQuery<Key>[] = [];
-  /** The last renewal of each lease in `#deferred`. */
+  /** The last renewal of each lease in `#deferred`. The key is the id, because an unknown lease has no slot. */
   readonly #deferredRenewals = new Map<LeaseId, ReceivedQuery<Key>>();
   /** The leases with deferred renewals that were granted since the last `takeReady`. */
   readonly #granted = new Set<LeaseId>();
   #arrivals = 0;
   /** Blocked queries in order, by the lease's slot. */
   readonly #blocked = new Map<number, ReceivedQuery<Key>[]>();
-  /** Queries that were unblocked and must be examined again. */
+  /** Queries whose command or grant is no longer pending, and that must be examined again. */
   #unblocked: ReceivedQuery<Key>[] = [];
 
   /** The number of queries that wait for a round or for their read index. */
@@ -116,6 +123,7 @@ export class QueryQueue<Key> {
     return ready;
   }
 
+  /** Moves the deferred renewals of the leases in `#granted` to `#unblocked`. */
   #resumeGranted(): void {
     for (const query of this.#deferred.splice(0)) {
       const isResumed = query.kind === 'keepAlive' && this.#granted.has(query.id);
@@ -135,7 +143,10 @@ export class QueryQueue<Key> {
     return this.#deferred.splice(0, count);
   }
 
-  /** Whether `takeReady` has left queries for its next call. */
+  /**
+   * Whether `takeReady` has left queries because of its limit, so that another turn is needed. `#unblocked` and
+   * `#granted` need none: each turn calls `takeReady` after it has applied entries, and that takes all of them.
+   */
   hasReady(applied: Index): boolean {
     const first = this.#deferred[0];
     return this.#start < this.#queue.length || (first !== undefined && isCaughtUp(first, applied));
@@ -153,8 +164,9 @@ export class QueryQueue<Key> {
   }
 
   /**
-   * Resumes the renewals that were deferred because this lease was unknown. They need not wait for the rest of their
-   * read index, before which a long command may lie (L19).
+   * Resumes the renewals that were deferred because this lease was unknown. A long command may lie between the grant
+   * and their read index, and must not delay them (L19). This is safe because `Primary` examines them again like any
+   * renewal of a known lease, and holds them if an unapplied entry may end it.
    */
   onGranted(id: LeaseId): void {
     if (this.hasDeferredRenewal(id)) this.#granted.add(id);

@@ -51,6 +51,7 @@ export class CorruptionChecker {
   #ownReport: DigestReport | undefined;
   #suspendReason: SuspendReason | undefined;
   readonly #memoryCheck: MemoryCheckScheduler;
+  /** Set from a failed check of the memory until a snapshot replaces the state. */
   #isMemoryCorrupt = false;
   /** The members whose CORRUPT alarm has yet to be raised. */
   readonly #alarms = new Map<MemberId, 'wanted' | 'inFlight'>();

@@ -61,8 +61,9 @@ interface TermState {
   /** Start of the last comparison; undefined before the first. */
   lastStartMs: ActiveTime | undefined;
   /**
-   * Whether the leader's own digest is `agreed` by a majority, `contradicted` by a member without that, or still
-   * `open`.
+   * What is known of the leader's own digest. A term begins with `open`. Each report can change it: to `agreed` if a
+   * majority has that digest, and otherwise to `contradicted` if any two digests differ. From `contradicted`, it
+   * returns to `open` after a whole comparison without a difference.
    */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
@@ -144,8 +145,8 @@ export class DigestComparison {
    * Whether the leader's state is trusted enough to be sent as a snapshot. Normally a majority must have its digest.
    *
    * But a member that waits for a snapshot reports no digest, so a majority may never report. It is therefore enough to
-   * have led for `unverifiedSnapshotDelayMs` without a contradiction. After one, the leader also waits until no other
-   * state is left that could be the right one.
+   * have led for `unverifiedSnapshotDelayMs`. If the leader's digest is `contradicted`, a follower's state could be the
+   * right one, so the leader also waits until no follower has another state (`#hasNoCompetingState`).
    */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;

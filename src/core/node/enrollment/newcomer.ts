@@ -24,7 +24,8 @@ export interface NewcomerOptions {
   /** The peer URLs in the cluster file by name, including its own. */
   readonly listed: ReadonlyMap<string, string>;
   /**
-   * Empty machines cannot tell a first start from the loss of all disks, so a file may found only until this Unix time.
+   * Empty machines cannot tell a first start from the loss of all disks, and would then start a new cluster.
+   * So a cluster file allows them to *found* one only until this Unix time.
    */
   readonly foundUntilMs: number;
   /** Only `foundUntilMs` is compared with the wall clock, which may be corrected at any time. */
@@ -48,6 +49,7 @@ export interface Enrollment {
   readonly membership: Membership;
 }
 
+/** Why a newcomer cannot proceed yet. `server/enrollment/enroll.ts` has the message for each cause. */
 export type Wait =
   /** `url` is where the member with this name was found or is still connected from. */
   | { readonly type: 'wait'; readonly cause: 'nameInUse' | 'addressInUse'; readonly url: string }
@@ -82,7 +84,11 @@ export class Newcomer {
   #foundingId: MemberId | undefined;
   /** The `#id` of the founder to which `#foundingId` was reported. */
   #askedBy = NO_MEMBER;
-  /** On the founder, while all members are empty: the IDs from the last poll, joined for comparison. */
+  /**
+   * On the founder, while all members are empty: the IDs from the last poll, joined for comparison. While it is set,
+   * `inquiry` asks for founding IDs. So the founder polls three times: to find all members empty, to collect their
+   * IDs, and to confirm them.
+   */
   #collectedIds: string | undefined;
   /** When running members last dialed this address, by their URLs. */
   readonly #dialedMs = new Map<string, number>();

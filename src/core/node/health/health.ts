@@ -69,6 +69,7 @@ const behindTimeouts = 1 / 3;
 /** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
 const backendWriteMsMax = 60_000;
 
+/** `hostMs` is all time since the node's start. Unlike `nowMs`, it includes stalls. */
 type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 /** The fields of a report that other parts of the node supply. */
 type ReportedState = () => { readonly appliedTerm: Term; readonly space: SpaceStatus };
@@ -92,6 +93,7 @@ export class Health {
   #intervalEndMs = 0;
   /** Since when this member has known, as the leader of `term`, that a follower is ahead of it in applying. */
   #behind: { term: number; sinceMs: ActiveTime } = { term: 0, sinceMs: TIME_ZERO };
+  /** This member's WAL latency and its round trip to a majority, as of the last interval. Its reports carry both. */
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: ActiveTime | undefined;
   /** When this member stops being cut off, if its links stay slow but working. */
@@ -104,7 +106,8 @@ export class Health {
     this.#ports = ports;
     this.#clock = clock;
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
-    // Unless an interval is a whole number of ticks, it ends up to a tick late.
+    // Lateness of up to a quarter of an interval is made up for. An interval that is not a whole number of ticks can
+    // end a full tick late, so at least that much is then allowed.
     const isWholeTicks = (options.electionTicks * options.ticksPerRaftTick) % reportsPerTimeout === 0;
     this.#latenessMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
@@ -161,6 +164,7 @@ export class Health {
     this.#leaderMonitor.receive(report);
     this.#updateCutOff();
     if (report.wantsResponse) this.#send(from, peer, { wantsResponse: false });
+    // A leader can lag behind a follower in applying only while it has committed entries left to apply.
     if (isApplying || this.#raft.hasCommitted) this.#yieldIfBehind(report);
   }
 
@@ -281,7 +285,8 @@ export class Health {
   }
 
   /**
-   * Whether the network keeps this member from serving. It is not among `#peers`, and so counts as reachable itself.
+   * Whether the network keeps this member from serving. Neither it nor `NO_MEMBER` is among `#peers`, so both count as
+   * reachable.
    */
   #isPartitioned(): boolean {
     const { id, leader, configuration } = this.#raft;

@@ -4,7 +4,7 @@
  * - It promotes and demotes the primary as leadership changes.
  * - It passes renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
  * - It collects the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
- * - It tells both what has been proposed and applied.
+ * - It tells the primary and `MaintenanceCommands` what has been proposed and applied.
  *
  * Every member has one, because a follower must note when it applies each checkpoint, in case it leads next.
  * Invariants: L3 (only confirmed leaders expire leases), L7 (failover adds bounded lease time), L13 (expiry applies
@@ -42,7 +42,10 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 
 /** The least time between two repetitions of all checkpoints. */
 const repeatIntervalMs = 1_000;
-/** See `#limits`. Two would do for a steady backlog; the rest allows for one that is still growing. */
+/**
+ * A lease gets a checkpoint only if its remaining time is this many times as long as a commit takes (`#limits`). Two
+ * would do for a steady backlog of writes; the rest allows for one that is still growing.
+ */
 const checkpointCommitDelays = 10;
 /** With more leases, transferring TTLs costs more than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
@@ -289,7 +292,7 @@ export class LeaderTasks {
     return isFrozen(this.#machine.scalars);
   }
 
-  /** The caller to record with a command from `decide`. Clients can send `compact` too, so applying it checks that. */
+  /** The caller to record with a command from `decide`. Clients can send `compact` too, so its caller is checked. */
   callerOf({ type }: Command): Caller | undefined {
     return type === 'compact' ? this.#machine.authorizer.proposalCaller(internalCaller) : undefined;
   }
@@ -337,6 +340,7 @@ export class LeaderTasks {
     const { lessor } = this.#machine;
     const index = this.#machine.appliedIndex + 1;
     const deadlineMs = revocation.cause === 'expired' ? this.primary.deadlineMsOf(slot) : 0;
+    // In the lease history, 0 means that the lateness is unknown, so a known one is at least 1.
     const lateMs = deadlineMs > 0 ? Math.max(1, this.#clock.leaseMs - deadlineMs) : 0;
     this.#leaseHistory.recordRevocation(lessor.idAt(slot), lessor.grantedMsAt(slot), revocation, index, lateMs);
     this.primary.onRevoked(slot);
@@ -356,7 +360,7 @@ export class LeaderTasks {
     return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
   }
 
-  /** Whether clients' commands must wait until history has been removed. */
+  /** Whether clients write faster than old versions of keys are removed, so that their commands must wait. */
   get awaitsCompaction(): boolean {
     return this.#maintenance.awaitsCompaction;
   }

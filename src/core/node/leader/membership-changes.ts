@@ -107,14 +107,17 @@ export class MembershipChanges {
     return this.#propose(next) ? undefined : 'busy';
   }
 
-  /** Fails the first command of a forwarded batch if `leader` is too old to decode it, and would drop it silently. */
+  /**
+   * Called on a follower with the first command of each batch that it has forwarded. A leader that is too old to decode
+   * the command would drop it silently, so it is rejected here.
+   */
   onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
     if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
   }
 
   /**
-   * Whether some member may be unable to decode the command. It must then start a batch, because only the first command
-   * is checked.
+   * Whether some member may be unable to decode the command. `Proposer` groups commands into batches, and passes only
+   * the first of each to `rejectIfUnsupported` or `onForwarded`. So it begins a new batch with such a command.
    */
   needsFormatCheck(command: Command): boolean {
     return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
@@ -173,6 +176,7 @@ export class MembershipChanges {
     const context = this.#changeContext(status, machine);
     const promotion = nextAutoPromotion(latest, context);
     if (promotion !== undefined) {
+      // No client has requested this change, which the sequence number 0 in its origin shows.
       this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
     } else {
       this.#proposeNext(latest, context);
@@ -184,13 +188,15 @@ export class MembershipChanges {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
       const { change, origin } = request;
       const changed = applyConfChange(latest, change, context, origin);
+      // A string is the reason for a rejection. There is then no new member list, so the format of any change applies.
       const format = typeof changed === 'string' ? membershipDataFormat : dataFormatOfMembership(changed);
       const next = latest.members.some(({ id }) => this.#lacksFormat(id, format)) ? 'oldMember' : changed;
       // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
       if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
       if (typeof next === 'string') this.#reject(request, next);
       else if (change.action === 'remove' && change.member === this.#raft.id) {
-        // The leader is to be removed. If it still leads after one attempt to hand over, the request fails.
+        // The leader is to be removed, so it hands over to the best follower, which `NO_MEMBER` selects. If it still
+        // leads after that one attempt, the request fails.
         if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
           request.transferAttempted = true;
           return;
