@@ -169,6 +169,7 @@ export function createSnapshotReceiver(
     },
     end: async () => {
       const { header, recordCount, sizeBytes, chunks } = await stage().end();
+      // `versionQuotaBytes` approximates the memory that a record needs beyond its own bytes.
       const lacksMemory = !fitsInMemory(sizeBytes + recordCount * versionQuotaBytes);
       const records = readAhead(chunks, {
         onReadable: () => enqueue({ type: 'snapshotRead' }),

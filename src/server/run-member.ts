@@ -173,6 +173,7 @@ async function loadMember(
     checkMemory: checkFitsInMemory,
     notice,
   });
+  // Building the protobuf types blocks the event loop, so it is done before the member takes part in Raft.
   loadTypes();
   // Yield first, because constructing the member is slow.
   await nextIteration();

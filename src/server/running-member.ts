@@ -103,6 +103,7 @@ export class RunningMember {
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
   readonly #lockMarkers: LockMarkers;
+  /** Remembers the client files that operators have withdrawn, because older data would make them valid again. */
   readonly #withdrawals: Withdrawals;
   readonly #portOptions: ClientPortOptions;
   readonly #listeners: ConfiguredListener[] = [];
@@ -159,7 +160,7 @@ export class RunningMember {
     const options = buildNodeOptions(config, booted, metrics, {
       predecessor: this.#lockMarkers,
       lastWriteMs,
-      // A copied directory may lack writes. Once this member has published itself, it is up to date again.
+      // A copied directory may lack writes. By the time `#becomeReady` sets `isPublished`, it is up to date again.
       isCopy: () => isCopy && !this.#member.isPublished,
     });
     const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
@@ -281,6 +282,7 @@ export class RunningMember {
     };
     return {
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
+      // The list that was loaded at the start may be newer than the applied one, until the member has caught up.
       membershipVersion: () =>
         Math.max(
           membershipVersion(decodeMembership(this.#node.machine.configuration)),
@@ -300,7 +302,8 @@ export class RunningMember {
         this.#beginStop({ enrollsAgain: config.clusterFile !== undefined });
       },
       onOutdated: () => {
-        // A peer that has not seen the later start might still count this member's votes (R13).
+        // A peer knows of a later boot than this data has. Another that does not might still count this member's votes
+        // (R13), so all connections close before the shutdown begins.
         void peers.close();
         this.#beginStop({ enrollsAgain: true });
       },
@@ -347,6 +350,7 @@ export class RunningMember {
 
       // 3. Open the ports. Requests are served once the member has caught up with the cluster.
       this.#member.catchUp.begin();
+      // Samples of the revision over time tell for how long a lock has been held.
       void this.#member.holdTimer.sample();
       this.#every(sampleIntervalMs, () => void this.#member.holdTimer.sample());
       this.#clientUrls = await this.#listen();
@@ -408,6 +412,7 @@ export class RunningMember {
     return clientUrls;
   }
 
+  /** Once this member has caught up, *publishes* it: writes its name and client URLs to the cluster's member list. */
   async #publishWhenCurrent(): Promise<void> {
     await this.#member.catchUp.whenCurrent();
     const { log, isCopy } = this.#deps;
@@ -422,14 +427,15 @@ export class RunningMember {
     logRecovery();
     this.#every(markerIntervalMs, logRecovery);
     await this.#withdrawals.deleteAgain(this.#member, this.#deps.log);
-    // A script starts a new cluster, waits until it is ready, and then expects every kind of write to work. So during
-    // the first seconds, in which all keys with a lease wait, it serves without reporting that it is ready.
+    // A new cluster may have replaced another, and then delays puts with a lease at first. A script expects every write
+    // to work once the cluster is ready. So the member serves during that wait, but reports readiness after it.
     while (this.#wasEmpty && this.#member.recoveryWait.leasedKeysMs > 0) {
       await sleep(leaderPollMs);
       if (this.#isStopping) return;
     }
     this.#member.isPublished = true;
     this.#every(markerIntervalMs, () => void this.#updateLockMarkers());
+    // The directory is up to date now, so the next start must not take it for a copy.
     if (this.#deps.isCopy) void recordLocation(dataPaths(this.#deps.config.dataDir));
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
@@ -508,6 +514,7 @@ export class RunningMember {
   };
 }
 
+/** `evidence` is what this machine shows of a lost history, from which the node decides on a recovery. */
 function buildNodeOptions(
   config: MemberConfig,
   { identity }: BootResources,

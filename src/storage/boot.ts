@@ -2,7 +2,7 @@
  * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot
  * counter. A lost backend is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL
  * or identity, or data from a newer release, fails the start with an error that names the file. A failure before step 5
- * leaves the directory unchanged.
+ * leaves the directory unchanged. `datadir/paths.ts` describes the files, such as IDENTITY, MEMBERS and PEERS.
  * Invariants: S2 (corrupt data is never used), S3 (corrupt members are repaired or stop), S6 (wrong data directories
  * are rejected), S7 (data is kept until durably replaced), R13 (no participation after data loss), R11 (atomic snapshot
  * installation), D5 (formats are declared before use).
@@ -135,7 +135,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const { base, entries } = log.loaded;
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one
-  //    is needed.
+  //    is needed. The *quarantine* holds backends that earlier starts found unusable. One of them may be usable again.
   const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
   const choice = await chooseBackend(found, log.loaded, previous, quarantine, scheduler, options.checkMemory);
   const applied = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
@@ -157,6 +157,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   // 5. Record the new boot and data format. They are durable before anything else changes or is sent.
   const identity = nextBoot(previous);
   await writeIdentity(files.identity, identity, { assertOwned: () => assertUnchanged(paths, previous) });
+  // A process that takes the directory over writes its own boot to IDENTITY. `assertOwned` rejects from then on.
   const ownership = new Ownership(files.identity, identity, paths.root);
   const { assertOwned } = ownership;
   // Read both files again, because a previous process could have updated them until now.
@@ -189,6 +190,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (message !== undefined) notice(message);
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
   if (applied !== undefined) {
+    // A backend that is at least as recent lets the quarantine delete the unusable ones.
     quarantine.onBackendWritten(applied.appliedIndex);
     // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of
     // the state.
@@ -230,6 +232,7 @@ async function checkFormats({ backend, log }: GenerationPaths, scheduler: Schedu
   await checkWalFormat(log);
 }
 
+/** Lists the files beside the WAL and the backend, each with the way in which `DiskRepair` rewrites it from memory. */
 async function listSmallFiles(
   files: MemberPaths,
   { storage, knownBoots, secrets }: Pick<BootResult, 'storage' | 'knownBoots' | 'secrets'>,

@@ -96,7 +96,7 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
     throw cannotForce('damaged', 'its state is incomplete; use another member, or `leasehold restore` with a snapshot');
   }
 
-  // 2. Copy the backend to the next generation.
+  // 2. Copy the backend to the next generation. Its ID keeps some bits of the old one, so that the flags still match.
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   storage.setNextClusterId(clusterId);
   const source = await openSnapshot(storage.current.backend);

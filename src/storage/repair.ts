@@ -72,7 +72,7 @@ export class DiskRepair {
 
   /**
    * Checks cheaply whether IDENTITY, the WAL or the backend has been deleted. Returns true if the caller should start a
-   * scrub, which then reports the damage.
+   * `scrub`, which then reports the damage.
    */
   async checkForMissingFiles(): Promise<boolean> {
     const { member } = this.#paths;
@@ -85,7 +85,7 @@ export class DiskRepair {
     const found = await Promise.all(paths.map(pathExists));
     const missing = paths[found.indexOf(false)];
     if (missing === undefined || current !== this.#storage.current) return false;
-    // After a full disk, `scrub` skips this generation, so the loss must be reported here.
+    // A full disk has marked this generation as damaged. So `scrub` skips it, and the loss must be reported here.
     if (this.isOnlyDiskFull) current.backend.owner.onDamage(`${missing} is missing`);
     return this.damage === undefined;
   }
@@ -240,7 +240,8 @@ export class DiskRepair {
    */
   async #countWritten(bytes: number): Promise<void> {
     this.writtenBytes += bytes;
-    if (this.writtenBytes % walSegmentBytes < bytes) await this.#requireSpace(0);
+    const hasPassedMultiple = this.writtenBytes % walSegmentBytes < bytes;
+    if (hasPassedMultiple) await this.#requireSpace(0);
   }
 
   /** Presents an in-memory snapshot as a backend, for a single reader that closes it. */

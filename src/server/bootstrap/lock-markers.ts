@@ -52,9 +52,12 @@ export class LockMarkers implements Predecessor {
   readonly #foundUntilMs: number;
   /** The longest TTL of the locks that are held, or more. */
   #heldTtlMs = 0;
-  /** `Lessor.changeCount` at the last search for locks. */
-  #searchedAt: number | undefined;
-  /** The time that the markers should have, or 0 if there should be none. */
+  /** `Lessor.changeCount` when `update` last searched for locks. */
+  #searchedCount: number | undefined;
+  /**
+   * The time that the markers should have, or 0 if there should be none. They are written only when it changes. It
+   * begins as `#foundUntilMs`, which may come from the marker of another member on this machine.
+   */
   #untilMs: number;
   #writes: Promise<void> | undefined;
   #hasDeletedOld = false;
@@ -71,8 +74,9 @@ export class LockMarkers implements Predecessor {
     this.#markers = isEnabled ? own.map(toPath) : [];
     this.#foundUntilMs = isEnabled ? Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs)) : 0;
     this.#untilMs = this.#foundUntilMs;
-    // If all listeners are on loopback, a predecessor was on this machine. With a cluster file, the file's epoch shows
-    // whether there was one.
+    // If all listeners are on loopback, a predecessor was on this machine, and has left markers if it could write them.
+    // A cluster file itself shows a predecessor, because `leasehold init --start-over` raises a counter in it. Markers
+    // then only add how long that cluster's locks may last.
     const isOnLoopback = [...listenClientUrls, ...listenClientHttpUrls, ...listenPeerUrls].every(isLocal);
     this.mayBeElsewhere = clusterFile === undefined && !(isOnLoopback && isWritable(folder));
   }
@@ -103,14 +107,16 @@ export class LockMarkers implements Predecessor {
     if (this.#markers.length === 0) return;
     const { changeCount } = machine.lessor;
     // `onApplied` sees new locks, but only a search shows that they have ended. So search if the leases have changed.
-    if (this.#searchedAt === undefined || (this.#heldTtlMs > 0 && this.#searchedAt !== changeCount)) {
+    if (this.#searchedCount === undefined || (this.#heldTtlMs > 0 && this.#searchedCount !== changeCount)) {
       this.#heldTtlMs = findHeldTtlMs(machine, this.#heldTtlMs);
-      this.#searchedAt = changeCount;
+      this.#searchedCount = changeCount;
     }
     const leftMs = Math.max(this.#heldTtlMs, waitLeftMs);
-    const isTooLate = this.#untilMs > Date.now() + leftMs + 2 * marginMs;
+    // When a long lock has ended and a shorter one remains, the markers would make a new cluster wait too long. They
+    // are normally up to one margin beyond the need, so they are moved back once they exceed that by another.
+    const isTooFarAhead = this.#untilMs > Date.now() + leftMs + 2 * marginMs;
     if (leftMs === 0) this.#set(0);
-    else if (isTooLate) this.#set(Date.now() + leftMs + marginMs);
+    else if (isTooFarAhead) this.#set(Date.now() + leftMs + marginMs);
     else this.#extend(leftMs);
     await this.#writes;
   }
@@ -147,18 +153,23 @@ export class LockMarkers implements Predecessor {
 function listSubjects(config: Config): { readonly own: readonly string[]; readonly others: readonly string[] } {
   const { clusterFile: file } = config;
   if (file !== undefined) {
+    // `member` is the file's section for all members, and its `id` identifies the file.
     const ofMember = (name: string): string => `${file.contents.member.id} ${name}`;
     return { own: [ofMember(file.name)], others: [...file.peerUrls.keys()].map(ofMember) };
   }
   const addresses = [...config.listenClientUrls, ...config.listenPeerUrls].map(({ path, port }) => path ?? `${port}`);
   const peerPorts = config.initialCluster.flatMap(({ peerUrls }) => peerUrls.map((url) => URL.parse(url)?.port ?? ''));
   return {
+    // Port 0 stands for any free port, so it identifies no member.
     own: [resolve(config.dataDir), ...addresses.filter((address) => address !== '0')],
     others: config.initialCluster.length > 1 ? peerPorts : [],
   };
 }
 
-/** Returns the longest TTL of a held lock, or 0. With too much to search, it assumes that any earlier lock is held. */
+/**
+ * Returns the longest TTL of a held lock, or 0. With too much to search, it assumes a lock with the longest possible
+ * TTL: the previous result, or the state's record `lockTtlMs`, which omits TTLs up to `recoveryWaitMsMin`.
+ */
 function findHeldTtlMs({ lessor, scalars }: StateMachine, earlierMs: number): number {
   if (lessor.slotCount + lessor.attachedKeyCount > searchedMax) {
     return lessor.attachedKeyCount === 0 ? 0 : Math.max(earlierMs, recoveryWaitMsMin, scalars.get('lockTtlMs'));

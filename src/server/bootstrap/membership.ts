@@ -98,6 +98,7 @@ export function checkCanParticipate(
     throw new StartupError(`--data-dir: ${lost}; no other member can send a snapshot: restore a backup`);
   }
   const unlisted = `${root} belongs to member ${identity.memberId.toString(16)}, which its own cluster does not list`;
+  // The first entry is only the member list, so a log that has no other holds no data.
   const empty =
     'it was created with mismatched peer URLs, never served requests, and has no data: remove it and start again';
   throw new StartupError(
@@ -143,8 +144,8 @@ export function peerAddresses(
     const [dial, hint] = [find(config.peerDial), find(hints)];
     if (dial !== undefined) return { member: id, url: dial, fixed: true };
     if (hint === undefined && config.clusterFile !== undefined) return { member: id, url: undefined };
-    // A hint that is in the member list confirms all URLs there. Any other replaces them, except a URL that differs
-    // only by `http:`. During a conversion to a cluster file, the member may still be listening without TLS.
+    // A hint that is in the member list confirms all URLs there, and any other hint replaces them. But during a
+    // conversion to a cluster file, the member may still listen without TLS. So the hint's `http:` form is kept too.
     const isListed = hint === undefined || peerUrls.some((url) => sameUrl(url, hint));
     const [url, ...otherUrls] = isListed
       ? peerUrls
@@ -186,11 +187,11 @@ export function flagConflictWarnings(config: MemberConfig, booted: BootResult): 
   const moved = movedWarning(config, booted);
   const { initialFlagSources, initialClusterToken, initialCluster } = config;
   const isSameList = !initialFlagSources.has('initial-cluster') || sameMembers(initialCluster, members);
-  // The token is not stored, but the cluster ID is derived from it and the members.
+  // The token is not stored, but the cluster ID is derived from it and the members. So the IDs are compared instead.
   const configured = deriveCluster(initialClusterToken, isSameList ? members : initialCluster);
   const isSameToken = typeof configured !== 'string' && matchesConfiguredId(configured.clusterId, identity.clusterId);
-  // After a membership change, the flags of the first start are expected to be out of date.
   const differs = !isSameList || (initialFlagSources.has('initial-cluster-token') && !isSameToken);
+  // After a membership change, which sets `change`, the flags of the first start are expected to be out of date.
   if (differs && membership.change === undefined) {
     const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
     const hint = members.length === 1 ? '' : ' (use --peer-dial for members that have moved)';

@@ -2,8 +2,12 @@
  * Makes sure that the data directory of a member with a cluster file holds a usable member. If it does not, the process
  * enrolls as a newcomer, and creates one (docs/internals/enrollment.md).
  *
- * A directory's `Binding` records the cluster file, its epoch and the name with which the member has started. The epoch
- * rises when an operator gives up the cluster's data with `leasehold init --start-over`.
+ * A newcomer joins the running cluster. If all members are empty, they create (*found*) one instead: the member whose
+ * name sorts first, the *founder*, asks each for a random *founding ID*, and makes these the IDs of the first members.
+ *
+ * A directory's `Binding` records the member's name, and the cluster file with which it has started: the file's ID and
+ * two counters. The *epoch* rises when an operator gives up the cluster's data with `leasehold init --start-over`, and
+ * `rotationSteps` with each step of a *rotation*, which replaces the secret behind all certificates.
  * Invariants: S13 (one cluster per cluster file), S6 (wrong data directories are rejected).
  */
 
@@ -60,7 +64,11 @@ type Contents =
   | { readonly type: 'empty' | 'obsolete' }
   | { readonly type: 'unusable'; readonly cause: string };
 
-/** Whether the error says that a member's files are damaged or outdated, so that a new member must take its place. */
+/**
+ * Whether the error says that a member's files are damaged or outdated, so that a new member must take its place. The
+ * file `disowned` marks outdated data. The file `migrating` marks an unfinished migration from etcd, which is reported
+ * as `missing` too. It does not count, because a new member would start without etcd's data.
+ */
 export function isUnusableData(error: unknown, { member, migrating }: DataPaths): error is DataDirError {
   if (!(error instanceof DataDirError) || error.path === migrating) return false;
   return error.kind === 'damaged' || error.kind === 'missing' || error.path === memberPaths(member).disowned;
@@ -69,7 +77,7 @@ export function isUnusableData(error: unknown, { member, migrating }: DataPaths)
 /**
  * Resolves with the member that was `found` if it is usable, with the one that replaces it, or with `removed` if an
  * operator has removed this name. Throws a `StartupError`, a `DataDirError`, `DataDirChanged` or the abort reason of
- * `stop`.
+ * `stop`. `DataDirChanged` comes from `watch`, if a volume is mounted on the directory while the newcomer waits.
  */
 export async function enrollUnlessUsable(
   options: DataDirOptions,
@@ -87,6 +95,7 @@ export async function enrollUnlessUsable(
       if (enrollment === 'removed') return enrollment;
       await replaceMember(options, paths, enrollment, binding);
     }
+    // An ID that has run must never start with an empty log again (R13), so the founding ID is deleted before it runs.
     await deleteFoundingId(paths);
     return contents.type === 'usable' ? contents.member : await inspectMember(paths.member);
   } catch (error) {
@@ -99,7 +108,10 @@ export function removedError({ name, clusterFile }: MemberConfig): StartupError 
   return new StartupError(`--name: an operator has removed ${name} from the cluster; ${remedy}`);
 }
 
-/** Ends a cluster file's right to found. Call it once the member serves. Never rejects. */
+/**
+ * Until its deadline, `foundUntilMs`, a cluster file lets empty members found a cluster. If they lost their data by
+ * then, they would found a second one. So this marks the file as used. Call it once the member serves. Never rejects.
+ */
 export async function recordServing({ clusterFile: file }: MemberConfig, log: Logger): Promise<void> {
   if (file === undefined || Date.now() >= file.foundUntilMs) return;
   if (await markFounded(file.path, file.contents.member)) return;
@@ -123,6 +135,7 @@ async function classifyContents(paths: DataPaths, binding: Binding, found: Found
     const cause = `the file predates the --start-over from which the data in ${paths.root} comes`;
     throw new StartupError(`--cluster-file: ${cause}; use the current file`);
   }
+  // Obsolete data is only set aside, so the remaining checks do not apply to it.
   if (stored.epoch < binding.epoch) return { type: 'obsolete' };
   if (stored.rotationSteps > binding.rotationSteps) {
     const cause = 'the file predates a rotation, and would admit clients and members that were revoked';
@@ -168,8 +181,8 @@ async function enrollNewcomer(
     newId: () => randomBytes(8).readBigUInt64LE() || 1n,
     saveFoundingId: (id) => saveFoundingId(paths, id),
   });
-  // `report` may have to save a new founding ID. If that write fails, the founder only sees a closed connection, and
-  // both would wait forever. So the error is kept, and `sleep` below throws it.
+  // `report` saves a new founding ID before it tells the founder. If that write fails, the founder only sees a closed
+  // connection, and both would wait forever. So the error is kept, and `sleep` below throws it.
   let failure: unknown;
   const peers = await openNewcomerPort(config, acceptor, log.child('peer'), {
     answerInquiry: async (inquiry) => {
@@ -205,6 +218,7 @@ async function replaceMember(
   binding: Binding,
 ): Promise<void> {
   const { clusterId, memberId, membership } = enrollment;
+  // Only a cluster's first membership has no `change`.
   const isFounding = membership.change === undefined;
   const oldPath = await setMemberAside(paths, new Date());
   if (oldPath !== undefined) {
@@ -212,7 +226,8 @@ async function replaceMember(
   }
   const { hardState, entries } = isFounding ? initialLog(encodeMembership(membership)) : emptyLog;
   // Locks of the cluster before a --start-over may still be held. So the first log has an entry that makes locks wait.
-  const recovery = isFounding && binding.epoch > 0 ? [recoveryEntry(entries.length + 1, 1)] : [];
+  const firstTerm = 1;
+  const recovery = isFounding && binding.epoch > 0 ? [recoveryEntry(entries.length + 1, firstTerm)] : [];
   const initial = { hardState, entries: [...entries, ...recovery] };
   const dataFormat = Math.max(baseDataFormat, dataFormatOfMembership(membership), dataFormatOfEntries(initial.entries));
   const addFiles = async (files: MemberPaths): Promise<void> => {

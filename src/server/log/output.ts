@@ -31,7 +31,7 @@ export class LogOutput {
   #batch: Buffer = Buffer.alloc(0);
   /** If the batch is the report of a gap, the number of dropped lines in that report; otherwise 0. */
   #reportedDrops = 0;
-  /** Dropped lines whose report has not been written yet. */
+  /** Dropped lines whose report has not been written yet. They include `#reportedDrops`, the report in progress. */
   #droppedLines = 0;
   #dropReason = '';
   /** Whether the output ends with a part of a line. The next batch then begins with a newline. */
@@ -62,7 +62,7 @@ export class LogOutput {
       // An asynchronous write is in flight, and its callback cannot run while we block. Wait briefly, and assume that
       // the write succeeded.
       sleepSync(10);
-      // The write may have failed, in which case a partial line still needs its newline.
+      // If it has failed after all, an earlier partial line still needs its newline. So `#endsMidLine` keeps its value.
       const endedMidLine = this.#endsMidLine;
       this.#onWritten(this.#batch.length);
       this.#endsMidLine = endedMidLine;
@@ -87,7 +87,7 @@ export class LogOutput {
     write(this.#fd, batch, 0, batch.length, null, (error, byteCount) => {
       this.#writingSinceMs = undefined;
       if (this.#batch !== batch) {
-        // `flushSync` assumed that this batch was written.
+        // `flushSync` has run meanwhile, and counted this batch as written. If it was not, its lines are dropped.
         if (error !== null) {
           this.#droppedLines += reportedDrops > 0 ? reportedDrops : countLines(batch);
           this.#dropReason ||= 'the reader is stalled';
@@ -116,6 +116,7 @@ export class LogOutput {
     const text = reportedDrops > 0 ? this.#formatGap(reportedDrops, this.#dropReason) : this.#buffered.join('');
     this.#batch = Buffer.from(this.#endsMidLine ? `\n${text}` : text);
     this.#reportedDrops = reportedDrops;
+    // The buffered lines wait for the batch after the report.
     if (reportedDrops > 0) return true;
     this.#buffered = [];
     this.#bufferedBytes = 0;

@@ -28,6 +28,7 @@ import { PartitionMetrics } from './partition-metrics.ts';
 export interface JobMetricsDeps {
   /** Installing a snapshot replaces it. */
   readonly machine: () => StateMachine;
+  /** The members' wall clocks. Jobs are judged by their median. */
   readonly clocksMs: () => readonly number[];
   readonly scheduler: Scheduler;
   readonly monotonicMs: () => number;
@@ -39,7 +40,10 @@ interface Pass {
   readonly problems: NamedSeries[];
 }
 
-/** The work of one scrape, in keys. A job's key counts as `jobKeyCost` of them for each 2 KiB that it reads. */
+/**
+ * The work of one scrape, in short keys. A key counts once more for each 256 bytes of its length. A job's key adds
+ * `jobKeyCost`, and that again for each 2 KiB of the values that are read for it.
+ */
 export const keysPerScrapeMax = 100_000;
 const jobKeyCost = 20;
 const keysPerStep = 256;
@@ -47,9 +51,11 @@ const keysPerStep = 256;
 export const scanIntervalMsMin = 5_000;
 /** A longer value is not a job's. The client's records are shorter, even with all their texts escaped. */
 const valueBytesMax = 128 * 1_024;
+/** The most holders and waiters that are read from a job's lock. */
 const lockKeysMax = 64;
 /** Further problems are only counted. */
 const problemsMax = 10_000;
+/** A problem's key and name are cut to this length. */
 const keyBytesMax = 1_024;
 /** The smallest key. As the end of a range it means no end, and appended to a key it gives the next possible one. */
 const zero = Uint8Array.of(0);
@@ -62,15 +68,15 @@ export class JobMetrics {
     new NamedGauge(
       'leasehold_job_problems',
       'Jobs that are overdue, missed or failed.',
-      () => this.#counted?.problems ?? [],
+      () => this.#completePass?.problems ?? [],
     ),
   ];
   readonly #deps: JobMetricsDeps;
   /** Where the current pass continues. */
   #from: Uint8Array = zero;
-  #counting = newPass();
-  /** The result of the last complete pass. */
-  #counted: Pass | undefined;
+  #currentPass = newPass();
+  #completePass: Pass | undefined;
+  /** The earliest time of the next scan. It is infinite during a scan, so that no second one starts. */
   #scanAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: JobMetricsDeps) {
@@ -88,7 +94,7 @@ export class JobMetrics {
       }
     }
     const help = `Jobs by status: ${jobStatuses.join(', ')}. A scrape looks at up to ${keysPerScrapeMax} keys, and the counts change after all.`;
-    const values = Object.entries(this.#counted?.counts ?? {}).map(([status, value]) => ({
+    const values = Object.entries(this.#completePass?.counts ?? {}).map(([status, value]) => ({
       labels: { status },
       value,
     }));
@@ -104,7 +110,7 @@ export class JobMetrics {
       for (const { key } of keys) {
         work += 1 + Math.floor(key.length / 256);
         this.#from = key;
-        // Reading a large value counts as many keys, so the limits of a scrape and of a step are checked again.
+        // A partition's value may be large, and count as many keys. So the limits of a scrape and a step are checked.
         const partitionWork = this.#partitions.visit(key);
         work += partitionWork;
         if (partitionWork > 0 && work >= keysPerScrapeMax) break;
@@ -121,7 +127,7 @@ export class JobMetrics {
       this.#from = Buffer.concat([this.#from, zero]);
       // The pass is complete if there are no more keys, and the loop above has seen them all.
       if (keys.length < keysPerStep && work < keysPerScrapeMax) {
-        [this.#counted, this.#counting, this.#from] = [this.#counting, newPass(), zero];
+        [this.#completePass, this.#currentPass, this.#from] = [this.#currentPass, newPass(), zero];
         this.#partitions.endPass();
         return;
       }
@@ -129,7 +135,7 @@ export class JobMetrics {
   }
 
   #count({ namespace, name }: JobKey, key: Uint8Array, status: JobStatus): void {
-    const { counts, problems } = this.#counting;
+    const { counts, problems } = this.#currentPass;
     counts[status]++;
     if (!needsAttention(status) || problems.length >= problemsMax) return;
     const text = Buffer.from((namespace + name).slice(0, keyBytesMax), 'latin1').toString();
@@ -147,6 +153,7 @@ export class JobMetrics {
     const recordValue = this.#value(namespace + jobRecordKey(name));
     const bytes = scheduleValue.length + recordValue.length;
     // A run that is recorded as running has crashed, unless its token is still in the queue of the job's lock.
+    // The queue is all keys under `lock/`, and `0` is the character after `/`. A key's token is its create revision.
     const lockKeys = this.#read(toBytes(`${lock}/`), toBytes(`${lock}0`), lockKeysMax);
     const record = decodeJobRecord(
       recordValue,

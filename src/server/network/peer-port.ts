@@ -33,10 +33,11 @@ export interface PeerPortHost {
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
   /** The version of the member list. */
   readonly membershipVersion: () => number;
-  /** The clusters whose place this one has taken by force. */
+  /** The clusters whose place this one has taken with --force-new-cluster. */
   readonly formerClusters: () => readonly bigint[];
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
+  /** An *inquiry* is a newcomer's question about the state of this member and its cluster. */
   answerInquiry(inquiry: Inquiry): Promise<Report>;
   /** Whether this member's history has diverged, so that it accepts no snapshot. */
   hasDiverged(): boolean;
@@ -60,7 +61,7 @@ export interface PeerPort {
   meetAll(stop: AbortSignal): Promise<void>;
   /** Dials the members at their addresses in the cluster file from now on. */
   setListed: MembersListener;
-  /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
+  /** Starts Raft traffic with the stored members. This boot's number and random token must already be on disk. */
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
 
@@ -70,7 +71,7 @@ interface EarlyHandlers {
   readonly onDialed?: (url: string) => void;
 }
 
-/** Opens the peer port of a newcomer, which serves only inquiries. */
+/** Opens the peer port of a newcomer, which serves only inquiries. It has no identity, so `self` is a placeholder. */
 export async function openNewcomerPort(
   config: MemberConfig,
   acceptor: TlsAcceptor | undefined,
@@ -99,14 +100,12 @@ export async function openPeerPort(
   let names: MemberNames = new Map();
   let host: PeerPortHost | undefined;
   const enqueue = (input: Input): void => host?.enqueue(input);
-  /**
-   * The addresses in the cluster file, and the latest member list. If either changes, the addresses are derived again.
-   */
-  let listed = config.clusterFile?.peerUrls ?? new Map<string, string>();
-  let known: Membership['members'] = [];
+  // The addresses to dial are derived from these two, so each is remembered for when the other changes.
+  let clusterFileUrls = config.clusterFile?.peerUrls ?? new Map<string, string>();
+  let latestMembers: Membership['members'] = [];
   const addressesOf = (members: Membership['members']): readonly PeerAddress[] => {
-    known = members;
-    const peerHints = new Map([...listed, ...config.peerHints]);
+    latestMembers = members;
+    const peerHints = new Map([...clusterFileUrls, ...config.peerHints]);
     return peerAddresses({ ...config, peerHints }, self.memberId, members, names);
   };
   const peers = new Peers({
@@ -129,6 +128,7 @@ export async function openPeerPort(
     answerInquiry: config.clusterFile && ((inquiry) => (host ?? early).answerInquiry(inquiry)),
     onDialed: early.onDialed,
     report: () => host?.report() ?? Promise.resolve(new Uint8Array()),
+    // A cluster's first member list has no `change`, and is version 1.
     membershipVersion: () => host?.membershipVersion() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.
     knownBoots: {
@@ -185,8 +185,8 @@ export async function openPeerPort(
       log.info(decision.text);
     },
     setListed(members) {
-      listed = new Map(members.map(({ name, peerUrl }) => [name, peerUrl]));
-      peers.setPeers(addressesOf(known));
+      clusterFileUrls = new Map(members.map(({ name, peerUrl }) => [name, peerUrl]));
+      peers.setPeers(addressesOf(latestMembers));
     },
     start(resources, publishedNames, runningMember) {
       [booted, names, host] = [resources, publishedNames, runningMember];
@@ -211,7 +211,7 @@ function onDataRejected(
 ): void {
   const isRemoved = rejection.reason === 'removed';
   const text = withoutAdvice(rejection.text);
-  /** Stays undefined if `disownMember` throws. */
+  /** `disownMember` writes the mark, or returns false after a takeover. This stays undefined if it throws. */
   let isTakenOver: boolean | undefined;
   try {
     isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');

@@ -101,6 +101,8 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
     }
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
     isDone = true;
+    // A plain restore removes the marker of an earlier, failed migration. After a migration the marker stays, so that
+    // the member's first start waits for all others. `confirmIdentity` then removes it.
     if (!options.migrate) await unmarkMigration(paths);
     return summary;
   } finally {
@@ -155,11 +157,14 @@ async function restoreInto(
   const source = await openSource(sourcePath, { ...options, scratch: join(paths.memberNew, 'source'), progress });
   const migration = options.migrate ? planMigration(source, options) : undefined;
   const { contents } = migration ?? source;
-  if (!options.dryRun) checkEarlierFilesEnded(contents, config);
+  // A dry run leaves no member that could accept a withdrawn file.
+  if (!options.dryRun) checkOldTeamFilesInvalid(contents, config);
   const start = migration?.start ?? restoredRevision(contents.revision, bump);
   // A pass without writing detects damage, and computes the digest from which the IDs are derived.
   const onRead = (keys: number): void => progress.show(`reading: ${keys} keys`);
-  const state = await buildRestoredBackend(contents, start, emptyBytes, async () => undefined, onRead);
+  const noMembership = emptyBytes;
+  const discard: BatchWriter = async () => undefined;
+  const state = await buildRestoredBackend(contents, start, noMembership, discard, onRead);
   const { clusterId: newId, membership } = newCluster(state.digest, config);
   const clusterId = migration?.clusterId ?? newId;
   const self = membership.members.find(({ name }) => name === config.name);
@@ -168,14 +173,16 @@ async function restoreInto(
   await createMember(paths, {
     identity: { clusterId, memberId: self.id },
     membership,
+    // The log is empty, and continues from the fixed index and term of every restored backend.
     base: restoredAt,
+    // The state has a pending recovery or a lock's recorded TTL only from `waitDataFormat` on.
     dataFormat: start.recovery === undefined && contents.lockTtlMs === 0 ? baseDataFormat : waitDataFormat,
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],
     },
     fill: async (backend) => {
-      // Version files need ascending revisions, and the source may list its keys in any order.
+      // Version files need ascending revisions, but the source may list its keys in any order. So all go to LevelDB.
       const write: BatchWriter = (ops) => backend.level.commit(ops);
       await buildRestoredBackend(contents, start, encodeMembership(membership), write, onProgress);
     },
@@ -184,11 +191,12 @@ async function restoreInto(
 }
 
 /**
- * A team's client file is withdrawn by deleting its user. The backup has the users of its time, so it would bring back
- * any file that has been withdrawn since (A3). Throws unless the cluster file's secret has changed, which ends them
- * all.
+ * A *team* is a group of clients with its own user, and its own client file with a certificate for that user. The file
+ * is withdrawn by deleting the user. The backup has the users of its time, so it would bring back any file that was
+ * withdrawn since (A3). This therefore throws while the cluster file still has a secret that signed any of these files.
+ * `fileStateOf` reads which secret that was from the name of one of the user's roles.
  */
-function checkEarlierFilesEnded(contents: Contents, { clusterFile }: MemberConfig): void {
+function checkOldTeamFilesInvalid(contents: Contents, { clusterFile }: MemberConfig): void {
   if (clusterFile === undefined) return;
   const users = contents.auth().flatMap((record) => ('user' in record ? [record.user] : []));
   const works = ({ name, roles }: User): boolean =>
@@ -202,20 +210,22 @@ function checkEarlierFilesEnded(contents: Contents, { clusterFile }: MemberConfi
 }
 
 /**
- * Returns the revision at which the restored cluster starts. This does not read the clock, because members that are
- * restored at different times must get equal backends. With `toClock`, their first leader moves the revision up to it.
+ * Returns the revision at which the restored cluster starts. To exceed all lost revisions, a cluster derives one from
+ * the time: 50 for each millisecond since 2020 (clock-revision.ts). But members that are restored at different times
+ * must get equal backends, so this reads no clock. With `toClock`, their first leader moves the revision up instead.
  */
 function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
     if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, recovery: 'atChosenRevision' };
     throw new RestoreError(`--bump-revision: ${revision} plus ${bump} exceeds 2^53; use a smaller value`);
   }
+  // There must be room for two increases: the one below, and the leader's if the revision is ahead of its clock.
   if (revision + 2 * fixedSkip > skippedRevisionMax) {
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
   }
-  // A source that was itself restored has taken its revision from the clock. Adding `fixedSkip` (10^9) could put the
-  // revision ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to
-  // its own start time.
+  // A revision from `clockRevisionMin` on has come from the clock. Adding `fixedSkip` (10^9, over five hours) could put
+  // it ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its
+  // own start time. So it rises only by 1.
   return { revision: revision + (revision < clockRevisionMin ? fixedSkip : 1), recovery: 'toClock' };
 }
 
@@ -227,5 +237,6 @@ function newCluster(digest: string, { initialCluster, initialClusterToken }: Mem
     return cluster;
   };
   const restored = derive(`restored ${digest} ${initialClusterToken}`);
+  // The ID keeps some bits of the one that the flags alone yield, so that later starts can recognize the same flags.
   return { ...restored, clusterId: restoredClusterId(restored.clusterId, derive(initialClusterToken).clusterId) };
 }

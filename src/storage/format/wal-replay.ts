@@ -78,7 +78,10 @@ export function replayWal(
   return replay.finish();
 }
 
-/** Call `feed` for each segment file, and then `finish`. */
+/**
+ * Call `feed` for each segment file, and then `finish`. Each file either ends with a seal (`#sealed`), so that the next
+ * continues the log, or holds the log's end (`#end`), so that all later files must be unused.
+ */
 export class WalReplay {
   readonly #expected: WalExpectation;
   /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
@@ -93,6 +96,7 @@ export class WalReplay {
   #salt: bigint | undefined;
   /** The current segment's `segmentKey`. */
   #key = 0;
+  /** The number of the last file that was fed, which may be a spare. */
   #lastSegment = 0;
   /** The last segment ended with a seal, so another must follow. */
   #sealed = false;
@@ -103,6 +107,7 @@ export class WalReplay {
   #firstSegment = 0;
   /** The last segment that overwrote entries at or below `#base`. Only a leftover may do so (see `#accept`). */
   #lastLeftoverSegment = 0;
+  /** The last accepted group with its fillers. `planRepairs` gets it, and `#header`, to repair the end of the log. */
   #lastWrite: LastWrite | undefined;
   /** The first sector of the last segment in use. */
   #header: Buffer = Buffer.alloc(0);
@@ -195,6 +200,7 @@ export class WalReplay {
       type: 'log',
       loaded: { hardState, base: this.#base, entries: this.#entries },
       tail,
+      // Bytes after the end are the remains of a torn write. If only its fillers were torn, its group was accepted.
       droppedTornGroup: dirtyEnd > position && !lacksFillersOnly(lastWrite, current.number, position),
       repairs: planRepairs(tail, end),
       spare: this.#spare?.segment === tail.segment + 1 ? this.#spare : undefined,

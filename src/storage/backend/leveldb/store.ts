@@ -30,7 +30,7 @@ export interface BackendSnapshot<Item = BackendRecord> {
  * An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key.
  */
 const familiesMax = 16;
-/** The attempts of `pinTables`. If the tables keep changing, `readTables` may give up, and LevelDB reads them. */
+/** The attempts of `pinTables` to get a stable list of tables. */
 const listAttemptsMax = 10;
 
 type LevelSnapshot = ReturnType<Database['snapshot']>;
@@ -48,7 +48,10 @@ export class LevelStore {
    * when it opens.
    */
   #isInTables = true;
-  /** The last bytes of LevelDB's log, by which a scrub detects truncation. Unknown after `compact` starts a new log. */
+  /**
+   * The last bytes of LevelDB's log, by which a *scrub*, the background check of the files, detects a truncated log.
+   * Each write sets them. `compact` starts a new log, so they are unknown while it runs, and then until the next write.
+   */
   #lastWritten: Uint8Array | undefined;
   #activeCompactions = 0;
 
@@ -78,7 +81,8 @@ export class LevelStore {
     });
     await store.open();
     try {
-      // An old release may have left part of a batch. Its deletion goes to the log, and reopening moves it to a table.
+      // Old releases wrote a large batch in parts, so a crash may have left some. Their deletion goes to the log, and
+      // reopening moves it to a table, as `#isInTables` requires.
       if (await dropPartialBatch(store)) await store.close().then(() => store.open());
       return new LevelStore(store, directory, await openDirectory(directory), scheduler);
     } catch (error) {
@@ -130,7 +134,7 @@ export class LevelStore {
       if (tables === undefined) return undefined;
       const all = { directory: this.directory, tables };
       // Check that the tables show the same state as LevelDB does. The first record holds the digest of the whole
-      // state, so it is enough to compare that one.
+      // state, and loading verifies all other records against it. So the visitor compares that one, and stops.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       const compareFirst: RecordVisitor = ({ value }) => {
@@ -155,7 +159,8 @@ export class LevelStore {
 
   /**
    * Merges all tables to free the space of deleted and replaced records. Runs in LevelDB's own thread and one of
-   * libuv's, so reads and writes continue. Works family by family, as a running merge delays a close.
+   * libuv's, so reads and writes continue. A close must wait for a running merge, so this merges one family at a time,
+   * and stops between two if the store is closing.
    */
   async compact(): Promise<void> {
     const store = asNative(this.#store);
@@ -165,6 +170,7 @@ export class LevelStore {
         await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
       }
     } finally {
+      // A write in flight may have gone to the old log, and would set `#lastWritten` after it is cleared here.
       await this.#pendingWrite;
       this.#lastWritten = undefined;
       this.#activeCompactions--;
@@ -202,7 +208,8 @@ function asNative(store: Database): NativeMethods {
 
 /**
  * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right
- * after opening, so the tables are listed before and after the iterator is created, until both lists are equal.
+ * after opening, so the tables are listed before and after the iterator is created, until both lists are equal. The
+ * last attempt may return a stale list. If reading it fails, `readTables` returns undefined, and LevelDB reads instead.
  */
 async function pinTables(store: Database) {
   for (let attemptsLeft = listAttemptsMax; ; attemptsLeft--) {
@@ -217,6 +224,7 @@ function listTables(store: Database): string {
   return asNative(store).getProperty('leveldb.sstables');
 }
 
+/** Each table has a line with its number, size and key range: ` 12:2048['a' .. 'z']`. */
 function parseTableNames(list: string): Set<string> {
   return new Set(Array.from(list.matchAll(/^ (\d+):/gm), ([, number]) => tableName(Number(number))));
 }
