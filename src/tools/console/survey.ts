@@ -1,6 +1,7 @@
 /**
  * Takes a survey: finds the locks, jobs and partitions that the user may read, all at one revision. The cluster has no
- * list of them, so they are recognized by the names of their keys (docs/reference/key-layout.md).
+ * list of them, so they are recognized by the names of their keys (docs/reference/key-layout.md). A *group* is a number
+ * of partitions, together with the processes (*instances*) that divide them among themselves.
  *
  * 1. Read the names of all keys, without values.
  * 2. Read the values of the keys that belong to a lock, job or group, unless the previous survey has them unchanged.
@@ -104,14 +105,15 @@ interface JsonTxn {
 export async function takeSurvey(prefix: string, isLocal: boolean, previous: Survey | undefined): Promise<Survey> {
   const { entries, revision, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
   const all = [...entries.values()];
-  const found = findQueues(
+  const allQueues = findQueues(
     all.filter(({ kind }) => kind !== 'partition'),
     isComplete,
   );
-  const queues = new Map(found.map((queue) => [queue.name, queue]));
+  const queues = new Map(allQueues.map((queue) => [queue.name, queue]));
   const jobs = findJobs(all, queues, nowMs);
   for (const { lock } of jobs) if (lock !== undefined) queues.delete(lock.name);
   const locks = await addTimes([...queues.values()], isLocal);
+  // A group that has lost its last instance has no keys. If no recent survey saw it, only the history still shows it.
   const needsHistory = prefix === '' && isComplete && nowMs - (previous?.nowMs ?? 0) > surveyGapMsMax;
   // The rest of the survey is of use without the history.
   const departures = needsHistory ? await findDepartures(Number(revision)).catch(() => []) : [];
@@ -209,6 +211,7 @@ function read(ranges: readonly object[]): Promise<JsonTxn> {
   return callUnary('/v3/kv/txn', { success: ranges.map((request_range) => ({ request_range })), with_clocks: true });
 }
 
+/** The next possible key after `key`. */
 function successor(key: Uint8Array): Uint8Array {
   return Uint8Array.from([...key, 0]);
 }
@@ -230,6 +233,7 @@ function findQueues(entries: readonly Entry[], isComplete: boolean): readonly Lo
 }
 
 function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQueue>, nowMs: number): readonly Job[] {
+  // A job's record is decoded with the tokens of its lock, so `listJobs` needs the keys of locks too.
   const keys = entries.filter(({ kind }) => kind === 'job' || kind === 'lock');
   return listJobs(new Map(keys.map((entry) => [entry.text, entry]))).map((job) => {
     const lock = queues.get(job.namespace + jobLockName(job.name));
@@ -242,7 +246,10 @@ function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQue
   });
 }
 
-/** A group without instances has no keys. It is known from the previous survey, or from a departure in the history. */
+/**
+ * A group without instances is *deserted*, and has no keys. It is known from the previous survey, or from a departure:
+ * the deletion of an instance's key in the history. It is listed for `desertedMs`, with all its partitions unowned.
+ */
 function findGroups(
   entries: readonly Entry[],
   previous: Survey | undefined,
@@ -257,6 +264,7 @@ function findGroups(
     seenAtMs: nowMs,
   }));
   const names = new Set(present.map(({ fullName }) => fullName));
+  // A group that is known from a departure is treated as if the previous survey had already found it deserted.
   for (const { agoMs, ...group } of departures) {
     const [fullName, unowned] = [group.namespace + group.name, [...Array(group.count).keys()]];
     if (names.has(fullName)) continue;
@@ -284,6 +292,7 @@ export function isContended({ kind, waiters }: LockQueue): boolean {
   return kind !== 'election' && waiters.length > 0;
 }
 
+/** Sets `held` for the contended locks. If there are too many, those whose holders have the lowest tokens get it. */
 async function addTimes(queues: readonly LockQueue[], isLocal: boolean): Promise<readonly Lock[]> {
   const oldest = queues
     .filter(isContended)

@@ -112,20 +112,21 @@ async function askMember(lease: bigint, origin: string): Promise<Answer> {
 
 /**
  * Returns one member's records of a lease. It asks the member at its advertised address, unless `selected`, the answer
- * from the origin that the page uses, is already that member's.
+ * from the origin that the page uses, is already that member's. That is expected only if `hasServedStatus`: this member
+ * answered the page's request for the cluster's status.
  *
  * Behind a load balancer, or from the browser's network, any address may lead to another member. So an answer counts
  * only if its header names this member.
  */
 async function fetchReport(
   member: MemberStatus,
-  isQueriedMember: boolean,
+  hasServedStatus: boolean,
   lease: bigint,
   selected: Promise<Answer>,
 ): Promise<MemberReport> {
   const isOwn = (answer: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const isAnswered = isQueriedMember && isOwn(await selected);
+  const isAnswered = hasServedStatus && isOwn(await selected);
   const direct = isAnswered || url === undefined ? selected : askMember(lease, new URL(url).origin);
   const answers = await Promise.all([direct, selected]);
   const [identity, own] = [{ id: BigInt(member.id), name: memberName(member) }, answers.find(isOwn)];

@@ -5,6 +5,9 @@
  * For a name, it replays the history of the name's keys through a `HolderTracker`, which yields the holders and
  * waiters. For each holder that is shown, it asks all members about the holder's lease, and merges their records into a
  * `LeaseTimeline`. The result has these facts, and the rows of text that describe them.
+ *
+ * The lock `NAME` is a queue of keys `NAME/LEASE`, of which the oldest hold it. A holder's *token* is its key's create
+ * revision. An ordinary key counts as its own holder, so `key === name` means that the holder is not a lock's.
  */
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
@@ -95,8 +98,8 @@ export async function explain<R extends MemberReport>(
     return { type: 'lease', explanation: asLease, rows: asLease.rows };
   }
   const queue = await readQueue(sources, name, pastMax);
-  const own = [...queue.past, ...queue.present].filter(({ key }) => key === name);
-  const isKeyOfLock = own.some(({ lease }) => parseLockKey(name, lease) !== undefined);
+  const holdsOfExactKey = [...queue.past, ...queue.present].filter(({ key }) => key === name);
+  const isKeyOfLock = holdsOfExactKey.some(({ lease }) => parseLockKey(name, lease) !== undefined);
   if (isKeyOfLock) {
     const lock = await readQueue(sources, name.slice(0, name.lastIndexOf('/')), pastMax, name);
     return await explainQueue(sources, lock, [[name, describePlace(name, lock)]]);
@@ -140,7 +143,8 @@ async function explainQueue<R extends MemberReport>(
   const holders = await Promise.all(
     timed.map(async (holder, index) => {
       const isShown = index >= firstShown && index < past.length + explainedMax;
-      // The console also draws the earlier holders. Only the lease of an expired one shows if it was dead at its turn.
+      // The console also draws the holders that get no rows. One that waited and then expired may have died before the
+      // lock passed to it. Only its lease's renewals can tell (`mayHaveBeenGone`), so that lease is explained too.
       const isExplained = holder.lease !== 0n && (isShown || (holder.hasWaited && holder.cause === 'expired'));
       return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
     }),
@@ -176,7 +180,7 @@ async function explainQueue<R extends MemberReport>(
  */
 function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
   if (holder.key === name || isDoubtful(name, holder)) return [];
-  // An instance of a schedule starts no run while its callback is still running, even if that run has lost the lock.
+  // A process starts no further run of a job while its callback is still running, even if that run has lost the lock.
   const effect = isJob
     ? 'ends this run, so that other instances go on; restart this one, which starts no run while it hangs'
     : 'ends this hold, but does not stop its process';
@@ -205,7 +209,11 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
     : [];
 }
 
-/** Whether a key counts as part of the queue, although it may be an application's data. See `mayBeData`. */
+/**
+ * Whether a key counts as part of the queue, although it may be an application's data. A lock's key is named after its
+ * lease, but stays in the queue if it is put again with another, as when an election's leader resumes. Data such as
+ * `session/9f86d081884c7d65` looks the same after it was put again.
+ */
 function isDoubtful(name: string, { key, lease }: Waiter): boolean {
   return key !== name && mayBeData(key, lease);
 }

@@ -97,12 +97,12 @@ export class HolderTracker {
     const { createRevision: token, lease } = kv;
     const previous = this.#live.get(key);
     const isPut = type === EventType.PUT;
-    const isInQueue = key !== this.#name;
-    const identity = isInQueue ? decodeIdentity(kv.value) : undefined;
+    const isUnderName = key !== this.#name;
+    const identity = isUnderName ? decodeIdentity(kv.value) : undefined;
     const isOnlyValueChanged = isPut && previous?.lease === lease && previous.token === token;
     if (isOnlyValueChanged) {
       previous.identity = identity;
-      if (isInQueue) this.#requeue(key, previous, revision);
+      if (isUnderName) this.#requeue(key, previous, revision);
       return;
     }
     // A deletion or a change of the lease ends a hold. But one revision may delete a holder and then the waiters behind
@@ -115,8 +115,8 @@ export class HolderTracker {
       const from = previous?.from === undefined ? undefined : revision;
       const entry = { lease, token, identity, from, hasWaited: false };
       this.#live.set(key, entry);
-      if (isInQueue && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
-      else if (isInQueue) this.#requeue(key, entry, revision);
+      if (isUnderName && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
+      else if (isUnderName) this.#requeue(key, entry, revision);
     } else {
       for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     }

@@ -2,6 +2,10 @@
  * Formats lease timelines and lock holders as the rows that `leasectl why` prints. A label that begins with spaces
  * belongs to the row above it. A holder's `from` and `to` are the revisions at which its hold began and ended, so `to`
  * is undefined for a present holder. Times named `agoMs` are ages, of which the larger is the earlier.
+ *
+ * A holder's `identity` is the value of its key. Only this project's clients and HTTP locks set its `host`. Before such
+ * a key is deleted other than by a release, the reason may be written there: `lost` (the holder could not renew in
+ * time), `maxHoldMs` (it exceeded that hold time) or `unlockedBy` (someone else ran `unlock`).
  */
 
 import { formatHeld } from '../../client/listing/format.ts';
@@ -42,11 +46,13 @@ export function formatTimestamp(atMs: number, nowMs: number): string {
  * samples as these age, so the time of an old revision is less exact.
  */
 const exactMsMax = 3_000;
+/** If the error exceeds this share of a time's age, only the latest possible time is shown. */
+const roughErrorShare = 0.1;
 
 /** Formats a time as exactly as it is known. */
 export function formatMoment({ atMs, errorMs }: Moment, nowMs: number): string {
   if (errorMs <= exactMsMax) return formatTimestamp(atMs - errorMs / 2, nowMs);
-  const isRough = errorMs > 0.1 * (nowMs - atMs);
+  const isRough = errorMs > roughErrorShare * (nowMs - atMs);
   return isRough ? `before ${formatTimestamp(atMs, nowMs)}` : `about ${formatTimestamp(atMs - errorMs / 2, nowMs)}`;
 }
 
@@ -66,7 +72,7 @@ export function timelineRows(
   const { live, end, renewal, leaderChanges, outages, freezes, missing } = timeline;
   const rows: Row[] = [[`lease ${hex16(id)}`, formatState(timeline, formatTime)]];
   if (renewal !== undefined) {
-    // A member also records a renewal that it cannot serve.
+    // A member also records a renewal that it cannot serve, so one that arrived during an outage was only an attempt.
     const isInOutage = outages.some(({ fromAgoMs, toAgoMs }) => fromAgoMs > renewal.agoMs && renewal.agoMs > toAgoMs);
     const label = renewal.isGrant ? '  granted' : isInOutage ? '  last attempt' : '  last renewed';
     rows.push([label, formatRenewal(renewal, formatTime)]);
@@ -142,11 +148,12 @@ function missedRenewalRows(key: string, { live, freezes }: LeaseTimeline, nowMs:
 function isLeaseRelevant({ to, endedAt, identity = {} }: ShownHolder, nowMs: number, timeline: LeaseTimeline): boolean {
   const { end, outages } = timeline;
   if (to === undefined || end?.revision === to) return true;
-  // The library, which writes `host`, marks the key of a lock as `lost` if it gives up. This key has no such mark.
+  // The library marks its key as `lost` if it gives up. A key of the library without that mark shows no such trouble.
   if (identity.host !== undefined && identity.lost !== true) return false;
   const endedAgoMs = nowMs - (endedAt?.atMs ?? nowMs);
-  const wasInOutage = outages.some((each) => lengthMs(each) > failoverMs && each.fromAgoMs >= endedAgoMs);
-  return wasInOutage || (end?.cause === 'expired' && aliveAgoMs(timeline) + failoverMs >= endedAgoMs);
+  const hadOutageBegun = outages.some((each) => lengthMs(each) > failoverMs && each.fromAgoMs >= endedAgoMs);
+  // An expiry is related only if the renewals had stopped by the deletion, or at most `failoverMs` after it.
+  return hadOutageBegun || (end?.cause === 'expired' && aliveAgoMs(timeline) + failoverMs >= endedAgoMs);
 }
 
 /**
@@ -177,7 +184,8 @@ function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimel
 
 /**
  * Whether a former holder may have died while it waited. The lock passes to the next key even if its process is dead,
- * so such a process held it without knowing. A renewal or a write to its key after its turn came rules that out.
+ * so such a process held it without knowing. A later sign of life rules that out: a renewal, a reason that it wrote
+ * to its key, or a deletion of its key that was not an `unlock`.
  */
 export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
   const { hasWaited, grantedAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
@@ -187,9 +195,8 @@ export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: Le
 }
 
 /**
- * Says what ended a hold. A holder that has lost its lock deletes its key just as one that releases it does. It tries
- * to write the reason to the key first (`lost`, `maxHoldMs`), but may fail to. So a deletion without a reason is never
- * called a release.
+ * Says what ended a hold. A holder that has lost its lock deletes its key just as one that releases it does. It may
+ * fail to write the reason to the key first, so a deletion without a reason is never called a release.
  */
 function describeEnd({ to, cause, identity = {} }: Holder, timeline: LeaseTimeline | undefined): string {
   const { host, lost, maxHoldMs, unlockedBy } = identity;

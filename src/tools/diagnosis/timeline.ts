@@ -2,7 +2,8 @@
  * Merges the members' records of one lease into a timeline, from which `conclusion.ts` infers why the lease ended. Each
  * member records the last renewal that it received, the lease's end, and its own incidents: changes of the leader,
  * stalls and freezes. The result may be incomplete, because a member loses its records when it restarts, and an
- * unreachable member contributes none.
+ * unreachable member contributes none. A *freeze* is a period in which an operator has suspended expiry, and an
+ * *outage* is one without a leader.
  *
  * The members' clocks differ, so every time is an age in milliseconds (`agoMs`). A larger one is earlier, and 0 is now.
  */
@@ -130,7 +131,10 @@ export type MissingMember = { readonly name: string } & (
 /** The time allowed for electing a new leader. */
 export const failoverMs = 1_000;
 
-/** How long a lease can outlive its last renewal, given that a new leader may restart the TTL. */
+/**
+ * How long a lease is assumed to outlive its last renewal at most. That is more than its TTL, because each crash of a
+ * leader may add up to half of the TTL, or restart it (L7).
+ */
 export function survivalMsMax(ttlMs: number): number {
   return 2.5 * ttlMs + failoverMs;
 }
@@ -141,28 +145,34 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
   );
   const responses = received.map(({ response }) => response);
+
+  // 1. Decide whether the lease still exists (`life`), or has ended (`end`).
   const liveStates = responses.flatMap(({ life }) => life ?? []);
   // A remaining TTL comes from the leader, and proves that the lease exists. A member without a leader reports none,
   // and may still list a lease that has ended, so another member's record of the end takes precedence over it.
   const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
   const end = withTtl === undefined ? mergeEnds(responses) : undefined;
   const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
-  const toAgoMs = end?.agoMs ?? 0;
+  const endAgoMs = end?.agoMs ?? 0;
   const grantedMs = end?.grantedMs ?? Number(life?.grantedMs ?? 0n);
+
+  // 2. Find its last renewal or, without a record of one, the earliest time at which that can have been.
   const freezes = findFreezes(received);
   const outages = findOutages(responses, reports.length);
   // The last renewal was at most `survivalMsMax` before the end. Freezes and outages do not count towards that, because
   // no lease expires during them.
   const suspensions = [...freezes, ...outages].sort((a, b) => b.toAgoMs - a.toAgoMs);
-  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax(grantedMs), suspensions);
+  const earliestAgoMs = rewindLeaseClock(endAgoMs, survivalMsMax(grantedMs), suspensions);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
-  // Only incidents between the last renewal and the end can explain the end. But a member also records a renewal that
-  // it could not serve, so an incident just before that renewal counts too.
+
+  // 3. Select the incidents that can explain the end: those between the last renewal and the end. But a member also
+  // records a renewal that it could not serve, so an incident just before that renewal counts too.
   const unservedMs = renewal?.isGrant === true ? 0 : failoverMs;
-  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, toAgoMs) + unservedMs, toAgoMs };
-  const isRecent = (each: Interval): boolean => each.fromAgoMs > toAgoMs && each.toAgoMs <= recent.fromAgoMs;
-  // An expiry or an anonymous revocation may have a cause that only a member which has since restarted had recorded.
+  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, endAgoMs) + unservedMs, toAgoMs: endAgoMs };
+  const isRecent = (each: Interval): boolean => each.fromAgoMs > endAgoMs && each.toAgoMs <= recent.fromAgoMs;
+  // The cause of an expiry or an anonymous revocation may have been recorded only by a member that has restarted since.
+  // For such an end, a member whose records (`remembersMs`) begin after the last renewal counts as missing.
   const isUnexplained = end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
   const ofRenewingMember = received.find(({ name }) => name === renewal?.member)?.response;
   return {
@@ -236,6 +246,7 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
  * s before now, with a freeze from 8 s to 3 s ago, is 15 s ago.
  */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
+  // From the newest on, each suspension that the result `ms` reaches moves it back by its part before `agoMs`.
   return suspensions.reduceRight(
     (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
     agoMs + leaseMs,

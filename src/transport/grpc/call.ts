@@ -9,7 +9,8 @@
  *
  * Two limits bound its memory. Responses are charged to the *send budget* (`listener/send-budget.ts`) until the client
  * reads them. A request that arrives in parts is an `Upload`, which may have to wait for a reservation of its size
- * (docs/internals/uploads.md).
+ * (docs/internals/uploads.md). The upload is released once the method has the request. If the method puts the request
+ * into the admission queue (`addBacklog`), `release` does nothing, and the reservation lasts until it leaves.
  */
 
 import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
@@ -109,7 +110,7 @@ export class Call
   /** The RPC has completed, failed, been cancelled or timed out. Later input is ignored. */
   #finished = false;
   #endListeners: ((reason: unknown) => void)[] | undefined;
-  /** A response message is only partly written. */
+  /** A response message is only partly written. `sendLargeResponse` sets this, and `fail` reads it. */
   isMidMessage = false;
   #method: Method | undefined;
   #reader: MessageReader | undefined;
@@ -121,8 +122,9 @@ export class Call
   #paused = false;
   /** Request bytes that arrived between `pause` and `resume` and are not parsed yet. */
   #pausedInput: InputBuffer | undefined;
-  /** The client has sent all its requests. `#inputEnded` follows when these have all been parsed. */
+  /** The client has sent all its requests. */
   #halfClosed = false;
+  /** These have all been parsed too, and `#endInput` has handled their end. */
   #inputEnded = false;
   #drainWaiters: (() => void)[] = [];
 
@@ -199,10 +201,12 @@ export class Call
     }
   }
 
+  /** Like `fail`, with one of the transport's standard errors. */
   failWith(name: TransportFailure): void {
     this.fail(this.connection.options.errors.named(name));
   }
 
+  /** Like `fail`, for any thrown value. */
   failed(error: unknown): void {
     this.fail(this.connection.options.errors.fromThrown(error));
   }
@@ -239,6 +243,7 @@ export class Call
     return sendLargeResponse(message, this, this.#stream, this.#usesGzip);
   }
 
+  /** An RPC that has ended discards its output, so a writer need not wait for it. */
   #isWritable(): boolean {
     return this.#finished || this.#stream.bufferedBytes < this.connection.options.streamBufferBytesMax;
   }
@@ -291,6 +296,7 @@ export class Call
 
   // StreamHandler, DeadlineListener, MessageSink, UploadListener
 
+  /** Bytes that are reported to `#stream.consume` let the client send more. Those that wait here do not. */
   onData(chunk: Uint8Array, from: number, to: number): void {
     const isReading = this.#wantsInput() && !this.#paused && this.#pausedInput === undefined;
     const offset = isReading ? this.#read(chunk, from, to) : from;

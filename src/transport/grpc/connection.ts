@@ -80,7 +80,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   lastPingMs: number;
   /** When the last stream ended. `shutdownIdle` sets it to Infinity, so that the idle timeout does not expire again. */
   idleSinceMs: number;
-  /** When the preface was sent. It is Infinity while that is delayed. */
+  /** When the preface was sent, or Infinity while that is delayed. `Reconnects` times its GOAWAY by this. */
   readySinceMs: number;
   /** Whether a request has arrived. */
   isUsed = false;
@@ -113,6 +113,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       if (isComplete && chunk.length >= largeChunkBytesMin && this.options.scheduler.isSpent()) this.#deferReading();
     });
     this.#socket.on('drain', () => this.requestSend());
+    // The connection will soon be closed because its CA is no longer trusted, so the client should open another.
     this.#socket.once(distrustEvent, () => this.goAway());
     this.#socket.resume();
   }
@@ -180,7 +181,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.http2.streams.addBacklog(bytes);
   }
 
-  /** Whether RPCs of the Node.js library are open. */
+  /** `Reconnects` spares such a connection, because the Node.js library would lose its open RPCs after a GOAWAY. */
   get hasOpenLibraryCalls(): boolean {
     return this.#isLibrary && this.http2.streams.count > 0;
   }

@@ -81,7 +81,7 @@ export class Stream {
   handler: StreamHandler | undefined;
   /** An additional response header. It must be set before anything is sent. */
   extraHeader: ResponseField | undefined;
-  /** The bytes that the client may still send, not counting a reduction by `Streams.setThrottled`. */
+  /** The bytes that the client may still send. It may have been told less since (`Streams.#announcedWindow`). */
   receiveWindow = streamWindowBytes;
   /** A SETTINGS change can make it negative. */
   sendWindow: number;
@@ -99,7 +99,10 @@ export class Stream {
   closed = false;
   /** In the connection's `SendQueue`. */
   queued = false;
-  /** For `SendQueue`: how often the connection's window had opened when this stream was queued or last sent data. */
+  /**
+   * `SendQueue` counts how often the connection's window reopens. This is that count when the stream was queued or last
+   * sent data, by which it finds the stream that has waited longest.
+   */
   waitingSinceOpening = 0;
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;

@@ -68,7 +68,7 @@ export class Streams implements StreamOwner {
   lastProcessedId = 0;
   /** Highest id reset by the server. Frames on closed streams up to it may be in flight and are discarded (§5.1). */
   #highestResetId = 0;
-  /** Streams with higher ids are refused, as announced in GOAWAY. */
+  /** Streams with higher ids are refused. It is `int31Max` until the final GOAWAY of a shutdown names the last one. */
   acceptedIdMax = int31Max;
   /** The initial send window of a stream, and the send window of the connection. */
   #initialWindowSize = windowBytesDefault;
@@ -127,7 +127,8 @@ export class Streams implements StreamOwner {
     if (body === 0 && !endStream) this.#floodLimiter.countIdleFrame();
     const stream = this.#open.get(id);
     if (stream === undefined) {
-      this.#checkNotIdle(id);
+      this.#checkWasOpened(id);
+      // DATA on a closed stream is an error, unless the client may have sent it before it saw the server's reset.
       if (id > this.#highestResetId) this.#reject(id, errorCodes.streamClosed);
       else this.#floodLimiter.countIdleFrame();
       return;
@@ -152,7 +153,7 @@ export class Streams implements StreamOwner {
   }
 
   onReset(id: number): void {
-    this.#checkNotIdle(id);
+    this.#checkWasOpened(id);
     const stream = this.#open.get(id);
     if (stream === undefined) {
       this.#floodLimiter.countIdleFrame();
@@ -163,7 +164,7 @@ export class Streams implements StreamOwner {
   }
 
   onWindowUpdate(id: number, increment: number): void {
-    this.#checkNotIdle(id);
+    this.#checkWasOpened(id);
     const stream = this.#open.get(id);
     if (stream === undefined) return;
     if (increment === 0) this.#onStreamError(stream, errorCodes.protocol);
@@ -198,7 +199,9 @@ export class Streams implements StreamOwner {
   /**
    * Lowers the initial window of streams while uploads wait, or restores it. Otherwise each new stream could send a
    * full window of a message for which there is no memory. Closing the connection's window instead would also stop the
-   * uploads that must finish first, and all other requests. Each call sends SETTINGS, which a live client answers.
+   * uploads that must finish first, and all other requests.
+   *
+   * SETTINGS is sent even if nothing changes: `UploadAccount.suspend` calls this to make a stalled client respond.
    */
   setThrottled(isThrottled: boolean): void {
     if (this.ended) return;
@@ -288,6 +291,7 @@ export class Streams implements StreamOwner {
       return;
     }
     this.lastProcessedId = id;
+    // Large headers count as several streams against the server-wide limit.
     const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
     if (headers.tooLarge) {
       this.#reject(id, errorCodes.enhanceYourCalm);
@@ -352,7 +356,10 @@ export class Streams implements StreamOwner {
     this.#receiveWindow = connectionWindowBytes;
   }
 
-  /** The window of a stream once the client has processed all frames queued so far. It may be negative. */
+  /**
+   * The window of a stream once the client has processed all frames queued so far. It may be negative. Throttling does
+   * not lower `receiveWindow`, the limit that is enforced, because the client may send before it sees the SETTINGS.
+   */
   #announcedWindow(stream: Stream): number {
     return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
   }
@@ -361,7 +368,8 @@ export class Streams implements StreamOwner {
   #refillStreamWindow(stream: Stream): void {
     const { upload } = stream;
     if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
-    // A large upload with a reservation gets a larger window, so that it needs fewer round trips.
+    // While throttled, a stream starts with `throttledStreamWindowBytes`, but is refilled to the size of a message that
+    // needs no reservation of memory. An upload with a reservation gets a larger window, to need fewer round trips.
     const fullBytes = Math.max(
       this.#isThrottled ? smallMessageBytesMax : streamWindowBytes,
       Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes),
@@ -373,8 +381,8 @@ export class Streams implements StreamOwner {
     stream.receiveWindow += increment;
   }
 
-  /** Throws if the client has not opened this stream, which the RFC calls idle. Even ids belong to the server. */
-  #checkNotIdle(id: number): void {
+  /** Throws if the client has never opened this stream, which the RFC calls idle. Even ids belong to the server. */
+  #checkWasOpened(id: number): void {
     if (id > this.#lastUsedId || id % 2 === 0) throw protocolError('frame on an idle stream');
   }
 

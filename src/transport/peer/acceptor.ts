@@ -1,7 +1,8 @@
 /**
  * Accepts connections on the peer port. Anything can connect there, so a dialer earns trust in the steps of
  * `#handshake`: it must name this cluster, then present its member's secret, and then turn out to be the process that
- * this member reaches at that member's address.
+ * this member reaches at that member's address. Each data directory has its own secret, which the other members learn
+ * on first contact (`handshake/secrets.ts`). A *cluster file*, if used, has the cluster's addresses and credentials.
  *
  * The last step *confirms* its boot. A clone of a member has the same secret, but lacks what the original has
  * acknowledged since the copy. Until its boot is confirmed, a dialer therefore has no effect on Raft, and is not
@@ -50,7 +51,7 @@ export interface MessageEvents {
 export interface AcceptorOptions {
   /** The encoded member list for a joining member, once a quorum has confirmed it as current; undefined on failure. */
   readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
-  /** Only with a cluster file. Resolves with undefined on failure. */
+  /** Answers a newcomer's question (`inquiry.ts`), or resolves with undefined. It is set only with a cluster file. */
   readonly answerInquiry?: ((inquiry: Inquiry) => Promise<Report | undefined>) | undefined;
   /** Called on a newcomer when a member dials it over TLS, with the URL that the member advertises. */
   readonly onDialed?: ((url: string) => void) | undefined;
@@ -74,7 +75,7 @@ export interface AcceptorEvents {
   onUnconfirmed(hello: Hello): void;
   /** Called repeatedly while that does not succeed, with one line for the operator. */
   onStillUnconfirmed(address: string, member: MemberId, text: string): void;
-  /** A handshake has failed, perhaps because this member was removed or replaced. The dialer's URL can be asked. */
+  /** A handshake has failed, perhaps because this member was removed or replaced. `Peers` may dial back to ask. */
   onHandshakeFailed(hello: Hello): void;
   /** A connection was rejected. `member` is undefined if the dialer did not identify itself. */
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
@@ -147,7 +148,10 @@ export class Acceptor {
     return { boot: incoming.boot, token: incoming.token, address: incoming.channel.address };
   }
 
-  /** The URLs that a member's unconfirmed boots advertise, except those of known clones. */
+  /**
+   * The URLs that a member's unconfirmed boots advertise, at which `dial` looks for a member that has moved. A process
+   * that has run at the same time as the connected boot (`overlapMs`) is a clone, so its URL is left out.
+   */
   claimedUrls(member: MemberId): readonly string[] {
     const duplicates = this.#duplicates.get(member);
     const hellos = [...this.#unconfirmed.values()].map(({ hello }) => hello).filter((hello) => hello.member === member);
@@ -209,8 +213,9 @@ export class Acceptor {
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
 
-    // 2. Check who it says it is. A dialer over TLS has a certificate of this cluster, so its URL is worth asking even
-    // if it is rejected: it may know of a cluster that this process has yet to find, or of this member's replacement.
+    // 2. Check who it says it is. A dialer over TLS has a certificate of this cluster, so it is worth dialing back even
+    // if it is rejected. A newcomer may find its cluster there (`onDialed`), and a member for whose address the dialer
+    // expects another (`wrongTarget`) may learn that it was replaced.
     const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
     if (mayDialBack) this.#options.onDialed?.(hello.url);
     const rejection =
@@ -226,6 +231,7 @@ export class Acceptor {
     if (hello.purpose === 'ask') return this.#serveBootQuery(channel, hello.member);
 
     // 4. Check the dialer's secret. If it has rejected our hello instead, it closes the connection without a reason.
+    // This member can then learn the reason, such as its own removal, only by dialing back.
     const authFailure = await authenticateDialer(channel, hello.member, this.#context);
     if (channel.closeReason !== undefined && isPeerUrl(hello.url)) this.#events.onHandshakeFailed(hello);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
@@ -235,6 +241,7 @@ export class Acceptor {
     // 5. Serve it. Raft traffic first needs a confirmed boot, and outlasts the handshake, so it is not awaited.
     if (hello.purpose === 'messages' || hello.purpose === 'snapshot') return void this.#serveRaft(channel, hello);
     this.#unauthenticated.delete(channel);
+    // Two purposes remain: a request for this member's status (`look`), and a report of corrupt files (`damage`).
     return hello.purpose === 'look' ? this.#serveStatus(channel) : this.#serveDamageReport(channel, hello);
   }
 
@@ -263,6 +270,7 @@ export class Acceptor {
     const original = this.#incoming.get(member);
     const duplicates = this.#duplicates.get(member);
     let rejection = busy;
+    // Processes are told apart by their random boot token, which is 0 if none was sent.
     if (original !== undefined && duplicates !== undefined && hello.token !== 0n) {
       // Only a pong proves that the original still runs. It may stop before the next regular ping, so send one now.
       if (duplicates.add(hello)) original.channel.ping();
@@ -324,7 +332,7 @@ export class Acceptor {
   }
 
   /**
-   * Has this member dial the dialer's member, and resolves when that confirms the boot or the connection has ended.
+   * Makes this member dial back, and resolves when that confirms the boot or the connection has ended.
    * That usually takes one handshake, during which the dialer's data stays in the socket, so that nothing is lost. If
    * it takes longer than a ping interval, messages are dropped from then on, and a snapshot is rejected.
    */
@@ -393,6 +401,7 @@ export class Acceptor {
     const known = this.#duplicates.get(member);
     const duplicates = known !== undefined && isSameBoot(known.original, hello) ? known : new Duplicates(hello);
     this.#duplicates.set(member, duplicates);
+    // A pong proves that this boot still ran when the ping was sent. `#rejectSecondProcess` detects clones by that.
     channel.onRoundTrip = (ms) => {
       duplicates.aliveAtMs = performance.now() - ms;
     };

@@ -67,7 +67,7 @@ export interface PeersOptions extends AcceptorOptions {
   readonly dataFormat?: () => number;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;
-  /** How long a member must be connected before `isSteady` reports its link as stable; 0 by default. */
+  /** How long a member must be connected to count towards the quorum in a removal (`isSteady`); 0 by default. */
   readonly steadyMs?: number;
   /** For `https://` in peer URLs. */
   readonly tls?: TlsAcceptor | undefined;
@@ -100,6 +100,7 @@ export class Peers implements PeersPort {
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
   readonly #resolver: Resolver;
+  /** The URLs of every peer, whether it is in `#listed` or in `#unlisted`. From `start` on, each has a link. */
   #endpoints = new Map<MemberId, PeerEndpoints>();
   /** As given to `setPeers`. */
   #listed: readonly PeerAddress[] = [];
@@ -227,6 +228,7 @@ export class Peers implements PeersPort {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }
 
+  /** Applies a new member list. Once that is as new as an unlisted peer's, it decides whether that peer stays. */
   configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
     for (const [member, peer] of this.#unlisted) {
       if (peer.membershipVersion <= membershipVersion) this.#unlisted.delete(member);
@@ -234,7 +236,7 @@ export class Peers implements PeersPort {
     this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
   }
 
-  /** Dials a member that has just connected, without a backoff. */
+  /** Dials a member that has just connected, without a backoff. Only reaching it confirms its boot (see `Acceptor`). */
   #dialBack({ member, url, membershipVersion }: Hello): void {
     if (!this.#endpoints.has(member)) this.#addUnlisted(member, url, membershipVersion);
     this.#links.get(member)?.retryNow();
@@ -253,8 +255,9 @@ export class Peers implements PeersPort {
    */
   async #askDialer({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
-    // The rejection of a boot query has no proof of a secret. It is believed only with a cluster file, where TLS
-    // authenticates the sender, or while this member knows no secret but its own.
+    // A boot query has no challenge, so its rejection cannot prove the sender's secret, and asking is of use only if
+    // that is believed anyway. It is with a cluster file, where TLS authenticates the sender, and while this member
+    // knows no secret but its own, when it trusts any responder (`isAuthenticRejection`).
     const mayTrust = hasClusterFile === true || this.#context.secrets()?.known.size === 1;
     if (mayTrust && boot > 0 && membershipVersion > info.membershipVersion) await this.askIfOutdated(member, url);
   }
@@ -354,6 +357,7 @@ export class Peers implements PeersPort {
     const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
     const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
     const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
+    // `by` is the side that rejects, and `who` is the side that is rejected.
     const who = by === 'peer' ? 'us' : 'them';
     this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
   }

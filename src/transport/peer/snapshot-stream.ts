@@ -4,8 +4,8 @@
  * delaying heartbeats. An interrupted stream is discarded, so a snapshot is installed completely or not at all.
  * Invariants: R11 (atomic snapshot installation).
  *
- * A snapshot consists of the backend's records. Error texts on the wire call a
- * snapshot an "image". Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most.
+ * A snapshot consists of the backend's records. Error texts on the wire call a snapshot an "image". Both ends handle
+ * one frame per event loop iteration, so a heartbeat waits for one frame at most.
  */
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';

@@ -1,4 +1,10 @@
-/** The frame of the page: the header, the notices, the navigation, and the view that the address names. */
+/**
+ * The frame of the page: the header, the notices, the navigation, and the view that the address names.
+ * - `connection` has the cluster's status, which is polled, and the state of the sign-in (`connection.ts`).
+ * - A *notice* describes a problem and its remedy. The *banner* says which member the page uses, and why.
+ * - The *survey* has all locks, jobs and groups of partitions that the user may read (`survey.ts`).
+ * - `useReading(key, read)` repeats a read while the page is shown. With `isLocal`, the cluster has no quorum.
+ */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { leasectl } from '../actions.ts';
@@ -36,7 +42,9 @@ import type { ViewProps } from './parts.tsx';
 import { SignIn } from './sign-in.tsx';
 import { WhyForm, WhyView } from './why.tsx';
 
+/** How many of the leases that expire next are read, and how often. */
 const leasesMax = 25;
+const leasesIntervalMs = 500;
 
 const views: Readonly<Record<View, ComponentType<ViewProps>>> = {
   '': Overview,
@@ -82,6 +90,7 @@ export function App(): JSX.Element {
 }
 
 function Header(): JSX.Element {
+  // `form` is `wanted` if a user whom a certificate identifies has asked to sign in with a password instead.
   const { form, isPaused, status } = connection;
   const { user, namespace } = currentScope();
   return (
@@ -157,32 +166,35 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
     log.compare(previous, leases);
     return leases;
   };
-  const leases = useReading('', readLeases, 500);
+  const leases = useReading('', readLeases, leasesIntervalMs);
   const events = useMemo(() => log.update(status), [status]);
-  const ofWork = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
+  const surveyNotices = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
   const isFrozen = frozenLeftMs(status) > 0;
-  const ofHolders = useMemo(
+  const holderNotices = useMemo(
     () => (survey.data && leases.data ? renewalNotices(survey.data, leases.data, leases.atMs, isFrozen) : []),
     [survey.data, leases.data, isFrozen],
   );
   const { notice, isConnected } = connection;
-  const ofMembers = notice === undefined ? [] : [{ ...notice, ...(notice.steps && { command: leasectl('doctor') }) }];
-  const ofCluster = [...ofMembers, ...(isConnected ? clusterNotices(status) : [])];
+  const availabilityNotices =
+    notice === undefined ? [] : [{ ...notice, ...(notice.steps && { command: leasectl('doctor') }) }];
+  const memberNotices = [...availabilityNotices, ...(isConnected ? clusterNotices(status) : [])];
   // During an outage every job becomes overdue, and no remedy works.
-  const notices = notice?.severity === 'outage' ? ofCluster : [...ofCluster, ...ofHolders, ...ofWork];
-  const subject = href(route.view, { name: route.name, namespace: route.namespace });
-  const main = useFocusOnChange(subject);
+  const notices =
+    notice?.severity === 'outage' ? memberNotices : [...memberNotices, ...holderNotices, ...surveyNotices];
+  // This omits the filter and the page number, so that changing those keeps the view's state and the focus.
+  const viewKey = href(route.view, { name: route.name, namespace: route.namespace });
+  const main = useFocusOnChange(viewKey);
   const Current = views[route.view];
   return (
     <>
       <div class="bar">
         <Navigation route={route} survey={survey.data} />
-        <WhyForm key={subject} route={route} />
+        <WhyForm key={viewKey} route={route} />
       </div>
       <Notices notices={notices} isOpen={route.view === ''} />
       <Banner />
       <main id="view" tabIndex={-1} ref={main}>
-        <Current key={subject} {...{ route, status, survey, leases, events }} isWell={notices.length === 0} />
+        <Current key={viewKey} {...{ route, status, survey, leases, events }} isWell={notices.length === 0} />
       </main>
       <ActionDialog />
     </>
@@ -193,13 +205,13 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
  * When the view changes, the link or form that had the focus disappears. This moves the focus to the new view, so that
  * the keyboard continues there. On the first render, it does so only after the sign-in form.
  */
-function useFocusOnChange(subject: string): { current: HTMLElement | null } {
+function useFocusOnChange(viewKey: string): { current: HTMLElement | null } {
   const [main, isFirst] = [useRef<HTMLElement>(null), useRef(true)];
   useLayoutEffect(() => {
     if (!isFirst.current || isSignedIn()) main.current?.focus({ preventScroll: true });
     isFirst.current = false;
     scrollTo(0, 0);
-  }, [subject]);
+  }, [viewKey]);
   return main;
 }
 

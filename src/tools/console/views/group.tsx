@@ -1,4 +1,4 @@
-/** One group: a map of its partitions in the colors of their owners, and what each instance owns. */
+/** One group of partitions: a map of them in the colors of their owners, and what each instance (process) owns. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { formatParticipant } from '../../../client/listing/format.ts';
@@ -25,6 +25,7 @@ export function GroupView({ route, survey: all }: ViewProps): JSX.Element {
   // its own if that one was cut short, or if the user may not read the group. In the second case, the page then shows
   // the refusal, and not a group without instances.
   const isInSurvey = (all.data?.isComplete ?? true) && mayRead(prefixRange(namespace + groupPrefix(name)));
+  // The first argument makes it read again at once when `isInSurvey` changes.
   const own = useReading<Survey | undefined>(String(isInSurvey), async (isLocal, previous) =>
     isInSurvey ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
   );
@@ -95,7 +96,7 @@ function GroupContent({ group, route }: { readonly group: Group; readonly route:
     }),
   ];
   const owner = selected[0]?.[1];
-  const lock = `${group.namespace}${groupPrefix(group.name)}${group.count}/${partition}`;
+  const partitionLock = `${group.namespace}${groupPrefix(group.name)}${group.count}/${partition}`;
   return (
     <>
       <div class="card">
@@ -104,7 +105,7 @@ function GroupContent({ group, route }: { readonly group: Group; readonly route:
           {partition === undefined
             ? 'Select a partition, or type its number, to see its owner and its history.'
             : `Partition ${partition} ${owner === undefined ? 'has no owner' : `is owned by ${formatParticipant(owner)}`}. `}
-          {partition !== undefined && <a href={href('lock', { name: lock })}>Open its lock</a>}
+          {partition !== undefined && <a href={href('lock', { name: partitionLock })}>Open its lock</a>}
         </p>
       </div>
       <Table id="instances" titles={['Instance', 'Status', 'Count', 'Partitions', 'Last error']} rows={rows} />

@@ -7,7 +7,8 @@
  *     · proof text · (1) · earlierTokens (count varint, each u64) · (4) · clockMs varint · (1)
  *
  * The parentheses count unused fields, which are written as zero bytes. Every release expects them, because the later
- * fields are found by position. Readers ignore unknown trailing fields, so adding one needs no new protocol version.
+ * fields are found by position. The first three are varints, of which 0 is one zero byte, and `readHello` discards all.
+ * Readers ignore unknown trailing fields, so adding one needs no new protocol version.
  */
 import { newestDataFormat } from '../../../base/data-format.ts';
 import { isSupportedPeerRelease, oldestPeerRelease, release } from '../../../base/release.ts';
@@ -26,8 +27,10 @@ const urlBytesMax = 512;
 const releaseBytesMax = 64;
 const proofBytesMax = 64;
 
+const tokenBytes = 8;
+
 /**
- * What a connection is for. The names are input to `computeProof`, so they must not change.
+ * What a connection is for. The index is sent and the name is input to `computeProof`, so neither may change.
  * - `messages`, `snapshot`: Raft's traffic, which flows only from dialer to acceptor.
  * - `ask`: a boot query, which asks whether the acceptor has seen the dialer before.
  * - `join`: a new member's request for the member list.
@@ -61,14 +64,20 @@ export interface Hello extends PeerInfo {
    * `boot`; 0n if not sent.
    */
   readonly token: bigint;
-  /** Recent boot tokens, newest first. They reveal a copied data directory with more starts than the original. */
+  /**
+   * Earlier boots' tokens, newest first. An old copy of a directory may reach a higher `boot` than the original.
+   * `checkBoot` still detects it, because its token for the boot that the peer has recorded is a different one.
+   */
   readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
   /** The dialer's random value, with which the acceptor proves its secret (`secrets.ts`). Boot queries have none. */
   readonly challenge?: bigint | undefined;
   /** The acceptor's response to the challenge. */
   readonly proof?: string | undefined;
-  /** The time on the clock by which the acceptor dates its auth tokens (`steadyClockMs`). */
+  /**
+   * The acceptor's `steadyClockMs`, by which it dates the tokens of signed-in users. The dialer accepts those too, and
+   * needs the offset between the two clocks to tell their age (`Link.clockOffsetMs`).
+   */
   readonly clockMs?: number | undefined;
 }
 
@@ -138,7 +147,7 @@ export function readHello(body: Buffer): Hello | Rejection {
   const challenge = reader.u64() || undefined;
   const proof = reader.text(proofBytesMax) || undefined;
   reader.raw(1);
-  const tokens = reader.list(8, () => reader.u64());
+  const tokens = reader.list(tokenBytes, () => reader.u64());
   reader.raw(4);
   const clockMs = reader.varint() || undefined;
   if (!reader.ok) return malformedHello;

@@ -56,8 +56,8 @@ export type BootVerdict = 'new' | 'same' | 'older';
 /**
  * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and
  * acknowledgements. Other rejections never stop a member with data, because the rejecting side may be the misconfigured
- * one. An emptied directory restarts the boot counter, so `emptyReturn` (the member has lost its data) cannot be true
- * of a later boot.
+ * one. `emptyReturn` says that this member has lost its data. An emptied directory restarts the boot counter, so that
+ * can be true only up to boot 1.
  */
 export function isFatal(reason: RejectionReason, boot: number): boolean {
   return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);
@@ -140,11 +140,13 @@ export const replaceMemberAdvice = 'or remove this member and add a new one (doc
  * - Boot 7 is accepted, unless its `earlierTokens` show that its boot 5 had token B. It has then *forked*: it is an
  *   older copy that has been started several times.
  *
- * The recorded boot may itself have been a clone, which lacks acknowledged writes, so the text recommends neither one.
+ * The recorded boot may itself have been a clone, which lacks acknowledged writes. So the rejection's text does not say
+ * which of the two directories to keep.
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;
   const highestBoot = local.highestBoot(member);
+  // `earlierTokens` begins with the token of `boot - 1`, so this is the sender's token for the boot that we recorded.
   const ancestorToken = hello.earlierTokens?.[boot - highestBoot - 1];
   const hasForked = ancestorToken !== undefined && local.compareBoot(member, highestBoot, ancestorToken) === 'older';
   if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older') {

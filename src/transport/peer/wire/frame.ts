@@ -59,7 +59,10 @@ export function decodeFrameType(number: number | undefined): FrameType | undefin
   return typeNames[number ?? 0];
 }
 
-/** Holds a fragment that arrived in several reads. All parsers share it, because `Reassembler` copies it at once. */
+/**
+ * Holds a fragment that arrived in several reads: up to `peerPartBytes` of data, and its headers. All parsers share it,
+ * because `Reassembler` copies it at once.
+ */
 const fragmentBuffer = new ScratchBuffer(2 * peerPartBytes);
 
 /** A complete frame. The body of a fragment is valid only until any parser returns another frame. */
@@ -158,6 +161,7 @@ export class FrameParser {
     if (total > this.frameBytesMax) return this.#fail('frame too large');
     if (this.#bufferedBytes < total) return undefined;
     const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
+    // `#take` copies a frame that spans chunks into a buffer of its own, or into the shared one if it is a fragment.
     const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
     const frame = this.#take(total, isFragment);
     if (crc32(frame.subarray(lengthOffset)) !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
