@@ -1,6 +1,6 @@
 /**
- * Compiles a fuzz target and its imports to one JavaScript module for each file, because Jazzer.js instruments only
- * JavaScript.
+ * Compiles a fuzz target and its imports to one JavaScript module for each file, because Jazzer.js does not instrument
+ * ES modules that are written in TypeScript.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
