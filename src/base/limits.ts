@@ -11,8 +11,8 @@ export const uncommittedBytesMax = 128 * 1024 * 1024;
 /** Entry payload bytes in one append message. */
 export const appendBytesMax = 1024 * 1024;
 /**
- * Bytes of uncommitted entries above which the leader does not announce its durable index. Linearizable reads wait for
- * announced entries, and a link of 1 Mbit/s carries this many in a second.
+ * Bytes of uncommitted entries above which the leader does not tell a follower how much of its log is durable
+ * (follower-commit.ts). Linearizable reads wait for such entries, and a link of 1 Mbit/s carries this many in a second.
  */
 export const announcedBytesMax = 128 * 1024;
 /** Unacknowledged appends to one follower. */
@@ -93,7 +93,10 @@ export const leasesMax = 2 ** 24;
 export const leasesPerCommandMax = 1_000;
 /** Keys deleted by one `expire` command, unless a single lease has more. */
 export const expireKeysPerCommandMax = 4_000;
-/** `expire` commands per turn, and full ones in flight. The latter limit grows while it delays expiry. */
+/**
+ * `expire` commands per turn, and also in flight, where a partly filled one counts as a fraction. The limit in flight
+ * doubles for each second in which it delays expiry.
+ */
 export const expireCommandsInFlightMax = 8;
 /** Leases checkpointed per second. */
 export const checkpointLeasesPerSecondMax = 10_000;
@@ -290,7 +293,7 @@ export const waitingMessageBytes = 256;
 export const responseStallMsMax = 60_000;
 /** Bytes of a large response encoded at a time. */
 export const responsePartBytes = 64 * 1024;
-/** After a smaller chunk, a socket is never paused in favor of other work. */
+/** A socket read of this size suggests that more is waiting. Only then may reading pause in favor of other work. */
 export const largeChunkBytesMin = 16 * 1024;
 /** Bytes read from one peer connection per event loop iteration. Node would read up to 2 MiB. */
 export const peerReadBytesPerIterationMax = 512 * 1024;

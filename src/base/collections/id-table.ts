@@ -208,6 +208,7 @@ export class IdTable {
   /** Copies the next few slots to the new array, in slot order for locality, or all if the old one is getting full. */
   #rehashStep(): void {
     // After `restoreHalves`, most slots may be free. A step then covers more slots, so that it rehashes as many ids.
+    // Growth began with half as many ids as cells. The 0.5 keeps the ratio at 1 for a dense table that has grown since.
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
     const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#rehashedSlots + rehashesPerAdd * slotsPerId);

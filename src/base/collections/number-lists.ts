@@ -18,7 +18,7 @@ const CHUNK_BITS = 14;
 /** All lists of one size class. A list is identified by its index in the class, the high bits of its handle. */
 class SizeClass {
   readonly #cellBits: number;
-  /** Log2 of the number of lists per chunk. */
+  /** Log2 of the number of lists per chunk. If it is 0, each list has a *dedicated* chunk. */
   readonly #chunkBits: number;
   readonly #chunks: Uint32Array[] = [];
   /** Number of lists allocated, including freed ones. */
@@ -44,16 +44,17 @@ class SizeClass {
   allocate(): number {
     const listIndex = this.#freeHead > 0 ? this.#freeHead - 1 : this.#allocated++;
     if (this.#freeHead > 0) this.#freeHead = this.chunk(listIndex)[this.start(listIndex) + 1] as number;
-    const at = listIndex >>> this.#chunkBits;
-    if (at === this.#chunks.length || this.#chunkBits === 0) {
-      this.#chunks[at] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
+    const chunkIndex = listIndex >>> this.#chunkBits;
+    // A dedicated chunk is allocated even for a reused list, because `free` has dropped it.
+    if (chunkIndex === this.#chunks.length || this.#chunkBits === 0) {
+      this.#chunks[chunkIndex] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
     }
     this.chunk(listIndex)[this.start(listIndex)] = 0;
     return listIndex;
   }
 
   free(listIndex: number): void {
-    // A dedicated chunk is too large to keep for reuse.
+    // A dedicated chunk is too large to keep for reuse. Two cells replace it, to hold the link of the free list.
     if (this.#chunkBits === 0) this.#chunks[listIndex] = new Uint32Array(2);
     this.chunk(listIndex)[this.start(listIndex) + 1] = this.#freeHead;
     this.#freeHead = listIndex + 1;
@@ -81,21 +82,21 @@ export class NumberLists {
   length(list: number): number {
     if (list === 0) return 0;
     const from = this.#classOf(list);
-    const at = list >>> CLASS_BITS;
-    return from.chunk(at)[from.start(at)] as number;
+    const listIndex = list >>> CLASS_BITS;
+    return from.chunk(listIndex)[from.start(listIndex)] as number;
   }
 
   /** `index` must be less than the list's length. */
   at(list: number, index: number): number {
     const from = this.#classOf(list);
-    const at = list >>> CLASS_BITS;
-    return from.chunk(at)[from.start(at) + 1 + index] as number;
+    const listIndex = list >>> CLASS_BITS;
+    return from.chunk(listIndex)[from.start(listIndex) + 1 + index] as number;
   }
 
   set(list: number, index: number, value: number): void {
     const from = this.#classOf(list);
-    const at = list >>> CLASS_BITS;
-    from.chunk(at)[from.start(at) + 1 + index] = value;
+    const listIndex = list >>> CLASS_BITS;
+    from.chunk(listIndex)[from.start(listIndex) + 1 + index] = value;
   }
 
   /** Appends a number. Returns the list's handle, which may have changed. */
@@ -103,9 +104,9 @@ export class NumberLists {
     const length = this.length(list);
     const longer = list === 0 || length === this.#classOf(list).capacity ? this.#reallocate(list, 0, length + 1) : list;
     const to = this.#classOf(longer);
-    const at = longer >>> CLASS_BITS;
-    const chunk = to.chunk(at);
-    const start = to.start(at);
+    const listIndex = longer >>> CLASS_BITS;
+    const chunk = to.chunk(listIndex);
+    const start = to.start(listIndex);
     chunk[start] = length + 1;
     chunk[start + 1 + length] = value;
     return longer;
@@ -118,9 +119,9 @@ export class NumberLists {
     if (count === 0) return list;
     const from = this.#classOf(list);
     if (remaining <= from.capacity >>> 2) return this.#reallocate(list, count, remaining);
-    const at = list >>> CLASS_BITS;
-    const chunk = from.chunk(at);
-    const start = from.start(at);
+    const listIndex = list >>> CLASS_BITS;
+    const chunk = from.chunk(listIndex);
+    const start = from.start(listIndex);
     chunk.copyWithin(start + 1, start + 1 + count, start + 1 + count + remaining);
     chunk[start] = remaining;
     return list;
@@ -132,17 +133,17 @@ export class NumberLists {
     const to = capacity === 0 ? 0 : this.#allocate(capacity);
     if (list === 0) return to;
     const from = this.#classOf(list);
-    const at = list >>> CLASS_BITS;
+    const listIndex = list >>> CLASS_BITS;
     if (to !== 0) {
       const target = this.#classOf(to);
-      const targetAt = to >>> CLASS_BITS;
-      const chunk = target.chunk(targetAt);
-      const start = target.start(targetAt);
-      const source = from.start(at) + 1 + first;
-      chunk.set(from.chunk(at).subarray(source, source + length), start + 1);
+      const targetIndex = to >>> CLASS_BITS;
+      const chunk = target.chunk(targetIndex);
+      const start = target.start(targetIndex);
+      const source = from.start(listIndex) + 1 + first;
+      chunk.set(from.chunk(listIndex).subarray(source, source + length), start + 1);
       chunk[start] = length;
     }
-    from.free(at);
+    from.free(listIndex);
     return to;
   }
 
@@ -153,9 +154,9 @@ export class NumberLists {
     // The deletion must not fail, so a larger class is then used.
     while (this.#classes[sizeClass]?.isFull(this.#listsMax) === true) sizeClass += 1;
     while (this.#classes.length <= sizeClass) this.#classes.push(new SizeClass(this.#classes.length));
-    const at = (this.#classes[sizeClass] as SizeClass).allocate();
-    assert(at < this.#listsMax, 'number-lists: a handle must fit in 31 bits');
-    return at * (CLASS_MASK + 1) + sizeClass + 1;
+    const listIndex = (this.#classes[sizeClass] as SizeClass).allocate();
+    assert(listIndex < this.#listsMax, 'number-lists: a handle must fit in 31 bits');
+    return listIndex * (CLASS_MASK + 1) + sizeClass + 1;
   }
 
   #classOf(list: number): SizeClass {

@@ -50,8 +50,8 @@ export class NumberQueue {
   }
 
   /**
-   * The last chunk is never packed. Its memory is reused after packing, because discarded memory from
-   * `allocStateMemory` triggers no garbage collection and would linger.
+   * If the full chunk can be packed, the packed copy is inserted before it, and it serves as the new last chunk.
+   * Discarded memory from `allocStateMemory` triggers no garbage collection, so it would otherwise linger.
    */
   #addChunk(): void {
     const full = this.#chunks.at(-1) as Uint32Array | undefined;

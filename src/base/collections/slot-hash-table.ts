@@ -180,6 +180,7 @@ function newSegment(cellCount: number, stride: number): Segment {
   return { cells: new Int32Array(allocStateMemory(4 * cellCount)), size: 0, stride };
 }
 
+/** Moves bits 12 to 15 of the hash, which normally select neither the segment nor the cell, to the top of a cell. */
 function hashTag(hash: number): number {
   return (hash << 16) & ~SLOT_MASK;
 }

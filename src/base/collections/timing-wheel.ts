@@ -164,6 +164,7 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
   /** Returns how far the cursor can advance without passing an occupied bucket. */
   #stride(): number {
     let width = 1;
+    // `#counts[level]` counts the level below. While that is empty, the cursor can move by whole buckets of this one.
     for (let level = 1; level < LEVELS && this.#counts[level] === 0; level++) width = WIDTHS[level] as number;
     return width - (this.#cursor % width);
   }

@@ -100,6 +100,7 @@ async function commitGaps(server: Writer, txn: Txn, deletions: readonly Deletion
     const requestTxn = replaceDeletions(txn, new Map(found.map(({ deletion, gaps }) => [deletion, gaps])));
     try {
       const { header, responses } = await server.commit({ compare, success: [{ requestTxn }] });
+      // If the condition has failed, there is no response, and the next try follows.
       const inner = responses[0]?.responseTxn;
       if (inner) return restoreDeletions(txn, inner, header);
     } catch (error) {
@@ -113,6 +114,7 @@ function hasNoNewKeys({ key, rangeEnd }: WireRange, revision: bigint): Sparse<Co
   return { ...keyHas(key, 'createRevision', revision + 1n), rangeEnd, result: CompareResult.LESS };
 }
 
+/** Drops the empty gaps. A range without locks is kept, because that of all keys has equal bounds too (`\0`). */
 function toGaps({ key, rangeEnd }: WireRange, { keys }: LockKeys): readonly WireRange[] {
   const gaps = [key, ...keys.map(keyAfter)].map((start, index) => ({ key: start, rangeEnd: keys[index] ?? rangeEnd }));
   return gaps.filter((gap) => keys.length === 0 || Buffer.compare(gap.key, gap.rangeEnd) !== 0);

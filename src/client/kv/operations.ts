@@ -59,7 +59,7 @@ export interface RangeOptions {
 /** Sort keys for listings. */
 export type SortTarget = 'key' | 'version' | 'createRevision' | 'modRevision' | 'value';
 
-/** The names in `ListOptions`, for usages. */
+/** The names in `ListOptions`, for the example calls that `checkMethods` checks against and shows in its errors. */
 export const listOptions =
   'codec, limit, sort, keysOnly, revision, serializable, withLocks, ' +
   'minCreateRevision, maxCreateRevision, minModRevision, maxModRevision';
@@ -191,6 +191,7 @@ export class Operations {
     };
   }
 
+  /** `withLocks` is not sent. It travels in the request so that `leavesOutLocks` (lock-keys.ts) can read it. */
   #rangeFields(range: KeyRange, { withLocks }: RangeOptions): WireRange & RangeOptions {
     return { ...wireRange(range, this.#namespace), ...(withLocks === true && { withLocks }) };
   }

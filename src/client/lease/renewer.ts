@@ -6,9 +6,11 @@
  * 2. It waits in `#ready` until the stream has room. `#flush` sends the ready renewals together, in a numbered batch.
  * 3. Its renewal is in flight. The response extends its safe deadline, counted from when the batch was sent.
  *
- * If the stream breaks, the renewals in flight return to `#ready`. A lease is *confirmed* once a member has
- * acknowledged its grant or a renewal. It is *lost* if its safe deadline passes or a member reports it missing. Its
- * listeners are then notified, and it is never renewed again.
+ * If the stream breaks, the renewals in flight return to `#ready`. A lease has at most one in flight. If it needs
+ * another meanwhile, its `awaitedBatch` is set to the next batch's number, and the response returns it to `#ready`.
+ *
+ * A lease is *confirmed* once a member has acknowledged its grant or a renewal. It is *lost* if its safe deadline
+ * passes or a member reports it missing. Its listeners are then notified, and it is never renewed again.
  */
 
 import { onAbort } from '../abort.ts';
@@ -105,7 +107,7 @@ export class Renewer {
       confirmation !== undefined &&
       existing.since.monotonicMs < confirmation.sent.monotonicMs
     ) {
-      // The id was granted again, so the previous lease must have expired or been revoked.
+      // The ID was granted again after its tracking began, so the previous lease must have expired or been revoked.
       this.#markLost(existing, this.#notFoundReason(existing));
       existing = undefined;
     }
@@ -127,6 +129,7 @@ export class Renewer {
       // The lease may still be waiting for its first response. This listener gets its whole timeout for that too.
       lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
     }
+    // `deadlineSlot` is set while `#times` has a check of the lease's deadline.
     if (lease.deadlineSlot === undefined) this.#times.scheduleDeadlineCheck(lease);
     this.#scheduleTimer();
     return lease;
@@ -264,6 +267,7 @@ export class Renewer {
     if (previousTtlMs === ttlMs) return;
     this.#shortestTtl.change(previousTtlMs, ttlMs);
     this.#times.scheduleDeadlineCheck(lease);
+    // A lease that is ready needs no timer. `#flush` will schedule its next renewal at whole periods from `dueMs`.
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
     else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
     this.#scheduleTimer();
@@ -275,6 +279,7 @@ export class Renewer {
     this.#times.renewAt(lease, dueMs);
   }
 
+  /** Also abandons the stream if the lease's previous renewal has been in flight for too long. */
   #onRenewalDue(lease: TrackedLease, nowMs: number): void {
     this.#ready.add(lease);
     const sentMs = this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs;

@@ -1,8 +1,8 @@
 /**
  * Tells an operator how a job is doing: in `leasectl jobs`, in the console and in the members' metrics. `toJobInfo`
  * summarizes the job's record and schedule (jobs.ts explains them), `jobStatus` judges the summary, and the rest
- * formats it. Runs need not be in the order of their times: a *backfill* runs an earlier time, which it gives as a
- * name.
+ * formats it. A *time* is an occurrence that stands for an instant, such as Monday's 02:30. Runs need not be in the
+ * order of their times: a *backfill* runs an earlier time, and the record lists it as a named occurrence.
  */
 
 import { escapeControls } from './escape.ts';
@@ -40,7 +40,7 @@ export function toJobInfo(
 ): JobInfo {
   const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
   const { period, lastRun } = record ?? {};
-  // The record's `period` serves both `every` and `cron`, and only `every` sets `calledMs`.
+  // The last run was for the record's `period`. That serves both `every` and `cron`, but only `every` sets `calledMs`.
   const ranByCron = period?.calledMs === undefined && period?.startMs === Date.parse(lastRun?.occurrence ?? '');
   const isRemoved = ranByCron && scheduled === undefined;
   return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, ...findFailure(record, runs) };
@@ -61,14 +61,15 @@ function findFailure(record: JobRecord | undefined, runs: readonly JobRun[]): Pi
   // A first attempt in progress is recorded as not succeeded, but has not failed either.
   const runningMs =
     lastRun?.result === 'running' && lastRun.attempt === 1 ? parseTimeMs(lastRun.occurrence) : undefined;
-  const latest = times.find(({ startMs }) => startMs !== runningMs);
-  const last = runs.find(({ result }) => result !== 'running');
-  if (last === undefined) return { latestMs, failed: undefined };
-  const lastMs = parseTimeMs(last.occurrence);
-  if (latest?.succeeded === false && lastMs !== undefined && lastMs < latest.startMs) {
-    return { latestMs, failed: new Date(latest.startMs).toISOString() };
+  const latestEndedTime = times.find(({ startMs }) => startMs !== runningMs);
+  const lastEndedRun = runs.find(({ result }) => result !== 'running');
+  if (lastEndedRun === undefined) return { latestMs, failed: undefined };
+  const lastMs = parseTimeMs(lastEndedRun.occurrence);
+  // The latest time has failed, and the last run was a backfill.
+  if (latestEndedTime?.succeeded === false && lastMs !== undefined && lastMs < latestEndedTime.startMs) {
+    return { latestMs, failed: new Date(latestEndedTime.startMs).toISOString() };
   }
-  return { latestMs, failed: last.result === 'succeeded' ? undefined : last.occurrence };
+  return { latestMs, failed: lastEndedRun.result === 'succeeded' ? undefined : lastEndedRun.occurrence };
 }
 
 /**
@@ -115,7 +116,7 @@ export function formatMissed({ fromMs, toMs, isUnknown }: MissedTimes): string {
   return `${isUnknown ? 'may or may not have run for' : 'missed'} ${formatTime(fromMs)}${toMs > fromMs ? ` to ${formatTime(toMs)}` : ''}`;
 }
 
-/** The job's last runs, latest first, with the missed times among them. */
+/** The job's last runs, latest first. The missed times are among them, unless a full record has only later runs. */
 export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | MissedTimes)[] {
   const missed = schedule?.missed;
   if (missed === undefined) return runs;
@@ -127,15 +128,16 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
 export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number) => string): readonly string[] {
   const [last, ...earlier] = jobHistory(job);
   const pause = activePause(job.pauses, nowMs);
-  const isExpected = pause === undefined || pause.untilMs !== undefined;
+  const expectsRun = pause === undefined || pause.untilMs !== undefined;
   const formatEarlier = (each: JobRun | MissedTimes): string =>
     'result' in each ? each.result.replace('succeeded', 'ok') : each.isUnknown ? 'unknown' : 'missed';
   const [status, cells] = [jobStatus(job, nowMs), runCells(last, formatDuration)];
+  // The cells show only the last run. If the status is due to another occurrence, the result names that too.
   const isOtherFailed = status === 'failed' && job.failed !== job.runs[0]?.occurrence;
   return [
     escapeControls(job.namespace + job.name),
     status,
-    job.schedule === undefined || !isExpected ? '-' : formatTime(job.schedule.nextMs),
+    job.schedule === undefined || !expectsRun ? '-' : formatTime(job.schedule.nextMs),
     earlier.map(formatEarlier).join(' ') || '-',
     ...(isOtherFailed ? cells.with(-1, `${cells.at(-1)}, but ${formatOccurrence(job.failed)} has failed`) : cells),
   ];

@@ -5,6 +5,7 @@
  * An *occurrence* is what the job runs once for: a period of `every`, a time of a cron expression, or a name that the
  * caller gives. Each run is one *attempt* at an occurrence. Periods and scheduled times start in increasing order, so
  * the record has the latest (`period`) and a summary of the rest (`past`). Names have no order, and are listed singly.
+ * Below, a *time* is a period or a scheduled time, and an *instance* is a process that has called `client.schedule`.
  */
 
 import { jobKeyPrefix } from '../../proto/coordination-key.ts';
@@ -48,14 +49,17 @@ export interface NamedOccurrence extends StartedOccurrence {
 export interface PeriodRecord extends StartedOccurrence {
   /** Milliseconds since 1970, like `timeMs`. */
   readonly startMs: number;
-  /** The job's time (see client/once/job-time.ts) when the start was recorded, just before `lease` was granted. */
+  /**
+   * The *job's time*, which is the caller's clock with a correction (client/once/job-time.ts), when the start was
+   * recorded. That was just before `lease` was granted.
+   */
   readonly timeMs: number;
   /**
    * A lease ID in decimal, for a job with `every` on etcd; otherwise 0. The lease is never renewed, so its remaining
    * TTL shows how much time has passed since `timeMs`.
    */
   readonly lease: string;
-  /** The host from whose clock `timeMs` derives. */
+  /** The host from whose clock `timeMs` derives. A warning about a wrong clock names it (client/once/etcd-time.ts). */
   readonly clockHost: string;
   /** With `every`, the job's time at the call that made this period's first attempt. */
   readonly calledMs?: number | undefined;
@@ -64,7 +68,7 @@ export interface PeriodRecord extends StartedOccurrence {
    * are. `periodOf` in client/once/occurrences.ts uses both fields to place a call near the boundary of two periods.
    */
   readonly isRegular?: boolean | undefined;
-  /** The start of the latest earlier period that has succeeded. */
+  /** The start of the latest earlier period that has succeeded. `stateOf` reports a late call for it as succeeded. */
   readonly succeededMs?: number | undefined;
 }
 
@@ -106,7 +110,7 @@ export interface ScheduleRecord {
   readonly nextMs: number;
   /** The `catchUp` of `client.schedule`, if it has one. */
   readonly catchUpMs?: number | undefined;
-  /** The latest times that were given up. */
+  /** The latest times that did not run, and for which it is now too late. */
   readonly missed?: MissedTimes | undefined;
   /** The `attempts` of the latest instance of `client.schedule`. Undefined if the job only runs by `once`. */
   readonly attempts?: number | undefined;
@@ -297,7 +301,7 @@ function isPause({ fromMs, untilMs = 0, by, why = '' }: Readonly<Record<string, 
   return [fromMs, untilMs].every(isTime) && [by, why].every(isText);
 }
 
-/** The median of the members' clocks. The caller's decides between the middle two, or stands in if there are none. */
+/** The median of the members' clocks. If their number is even or 0, the caller's clock is added to make it odd. */
 export function clusterTimeMs(clocksMs: readonly number[], ownMs: number): number {
   const all = clocksMs.length % 2 === 0 ? [...clocksMs, ownMs] : clocksMs;
   return all.toSorted((a, b) => a - b)[all.length >> 1] as number;

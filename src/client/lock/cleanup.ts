@@ -155,6 +155,7 @@ export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeou
   const rewrites = keys.flatMap(({ key, token, lastValue }) =>
     token && lastValue ? [rewriteTxn(key, token, lastValue)] : [],
   );
+  // The writes and the deletions run one after the other, and share the time.
   const timeout = rewrites.length > 0 ? timeoutMs / 2 : timeoutMs;
   await Promise.allSettled(rewrites.map((txn) => calls.call('txn', txn, { kind: 'repeatable' }, { timeout })));
   const batches: Promise<unknown>[] = [];

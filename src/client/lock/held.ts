@@ -7,6 +7,10 @@
  * - It is lost because someone else deletes its key, as a watch on the key reports.
  * - It is lost because it was held for longer than the option `maxHold`. The client then releases it for the holder.
  *
+ * The holder calls `release` even after a loss, because the key may still exist and the session is still in use. The
+ * first call goes to `#releaseHeld` or `#releaseLost`. Later ones return its result, unless the request of
+ * `#releaseHeld` has failed: `#retryRelease` then sends another.
+ *
  * After a pause of the process, timers fire late, and the holder could act on a lock that has passed on. So whatever
  * tells the holder about the lock first reads the clocks (`checkForLoss`).
  */
@@ -71,8 +75,9 @@ export class Held implements AsyncDisposable {
   #endReason: LeaseError | 'released' | undefined;
   /** Like `#endReason`, but stays undefined after a release. */
   #loss: LeaseError | undefined;
-  /** The client was closed while the lock was held. */
+  /** The lock was lost because the client was closed. `release` then rejects with `closed`. */
   #wasHeldAtClose = false;
+  /** See `countEndAsLoss`. */
   #endCountsAsLoss = false;
   #deletionCause: DeletionCause | undefined;
   /** Controls `signal`. Created on first use. */
@@ -143,7 +148,7 @@ export class Held implements AsyncDisposable {
     return this.acquired.revision;
   }
 
-  /** @internal */
+  /** @internal Whether `maxHold` is what ended the lock. */
   get hasExceededMaxHold(): boolean {
     return this.#exceededValue !== undefined;
   }
@@ -154,7 +159,7 @@ export class Held implements AsyncDisposable {
     return this.#loss;
   }
 
-  /** @internal Why the lock's key was deleted, if a delete event reported that. */
+  /** @internal Why the lock's key was deleted, if a delete event reported that. `leasectl lock` shows it. */
   get deletionCause(): DeletionCause | undefined {
     return this.#deletionCause;
   }
@@ -258,7 +263,7 @@ export class Held implements AsyncDisposable {
     return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
   }
 
-  /** @internal Aborts the signal, to tell the holder to stop. The lock is still held. */
+  /** @internal Aborts the signal, to tell the callback of a partition to stop. The lock is still held. */
   interrupt(reason: unknown): void {
     if (!this.lossSignal().aborted) this.#abort?.abort(reason);
   }
@@ -272,8 +277,8 @@ export class Held implements AsyncDisposable {
   }
 
   /**
-   * @internal If the lock was lost, writes `#lostValue` to the key and deletes it. This is for a caller that ends its
-   * session instead of calling `release`. Never rejects.
+   * @internal If the lock was lost, writes `#lostValue` to the key and deletes it. This is for `leasectl lock`, which
+   * ends its session instead of calling `release`. Never rejects.
    */
   async recordLoss(settings: CallSettings): Promise<void> {
     // `exceedMaxHold` has begun a release, which writes the value itself.
@@ -289,7 +294,7 @@ export class Held implements AsyncDisposable {
     if (!this.held()) throw this.#endError();
   }
 
-  /** @internal Returns the signal that aborts when the lock is no longer held. */
+  /** @internal The signal that aborts when the lock is no longer held. `Term` builds its own `signal` from it. */
   protected lossSignal(): AbortSignal {
     this.checkForLoss();
     if (this.#abort === undefined) {

@@ -21,9 +21,9 @@ export interface SessionHandle {
   readonly session: Session;
   /** The client created the session, and can replace it. */
   readonly implicit: boolean;
-  /** Its lease was idle before, and may have been revoked unnoticed. */
+  /** Its lease was idle before, and may have been revoked unnoticed. If it was, `Locks` tries again with another. */
   readonly isReused?: boolean;
-  /** Set while the first renewal after an idle time is pending. Never rejects. */
+  /** The first renewal after an idle time, if pending. `Candidate` awaits it before it holds. Never rejects. */
   readonly renewal?: Promise<void> | undefined;
   /** Releases this reference. Idempotent; never rejects. */
   release(settings?: CallSettings): Promise<void>;

@@ -76,6 +76,7 @@ export interface LockCall {
 
 /** A request for one name. */
 interface LockRequest extends LockCall {
+  /** These name the lock on the diagnostics channels, and in messages. */
   readonly lock: LockMessage;
   readonly subject: string;
   readonly queue: WireRange;
@@ -122,7 +123,7 @@ export class Locks {
     return traces.lock.tracePromise(() => this.#run(call, names, callback, message), message);
   }
 
-  /** Acquires one name, and ignores `maxHold`. */
+  /** Acquires one name, and ignores `maxHold`. Jobs call it directly, and start that limit with their run. */
   acquire(call: LockCall, name: KeyLike): Promise<Held | undefined> {
     return this.#acquireOne(this.#createRequest(call, name, this.#startDeadline(call)));
   }
@@ -220,6 +221,7 @@ export class Locks {
     const { queue, mode, options, onGiveUp } = request;
     if (!this.#entering.tryAcquire(1)) await this.#waitForPermit(wait);
     // The permit is returned as soon as the key is written or the attempt fails, and not held during the wait.
+    // `hasResponse` tells the limiter that the cluster responds, so that requests without a permit keep waiting.
     let isEntering = true;
     const onEntered = (hasResponse = true): void => {
       if (isEntering) this.#entering.release(1, hasResponse);
@@ -241,9 +243,14 @@ export class Locks {
     }
   }
 
+  /**
+   * A request that fails in an outage must not wait here for ever, so it gets the client's timeout. That deadline is
+   * not strict: it is put off while the requests ahead get responses. `wait.signal` enforces the caller's own timeout.
+   */
   async #waitForPermit(wait: Wait): Promise<void> {
     const { context } = this.#parts;
     const timeoutMs = wait.endsAtFailure ? context.timeoutMs : Number.POSITIVE_INFINITY;
+    // If the caller's timeout ends the wait here, its error gives this reason.
     const { blockedBy } = wait;
     wait.blockedBy ??= () => context.explain('earlier lock requests of this client have got no response yet');
     await context.calls.waitForPermit(this.#entering, 1, new Deadline(context.clock, timeoutMs, wait.signal, false));

@@ -1,6 +1,7 @@
 /**
  * Tells the waiters of one client in one lock's queue when they hold the lock (docs/internals/client.md). Keys get
- * the lock in order, so only the client's oldest waiter determines what is read and watched.
+ * the lock in order, so only the client's oldest waiter determines what is read and watched. Its *blockers* are older
+ * keys whose deletion it awaits. It is *near* the front if only a few keys wait ahead of it (`nearDistance`).
  *
  * If every waiting client watched the whole queue, each release would cost an event per client. If each watched only
  * the key ahead of it, every hand-off would need a further read. So the monitor works in *cycles*. Each begins with a
@@ -92,9 +93,9 @@ export class QueueMonitors {
 }
 
 export class QueueMonitor {
-  /** When a linearizable read last showed that the waiters are blocked, in monotonic ms. */
+  /** When a read last showed that the waiters are blocked, in monotonic ms. A `Candidate` gives up if that is old. */
   confirmedMs = Number.NEGATIVE_INFINITY;
-  /** The error of the last read, if it failed. */
+  /** The error of the last read, if it failed. A waiter that times out reports it as the reason. */
   failure: LeaseError | undefined;
   readonly #parts: MonitorParts;
   readonly #queue: WireRange;
@@ -105,11 +106,12 @@ export class QueueMonitor {
   #front = new Map<string, KeyValue>();
   /** When `#front` was read, in monotonic ms. */
   #frontReadMs = 0;
-  /** In a far cycle, the oldest waiter's key and those just ahead of it, oldest first. */
+  /** In a far cycle, the oldest waiter's key and those just ahead of it, oldest first. Only for `predecessors`. */
   #nearest: readonly Uint8Array[] = [];
   /**
    * How many more keys the next read lists. Any number of readers can hold a lock, so a waiter can hold it although
-   * its key lies beyond `#front`. Each such waiter would take a cycle of its own, so the list then grows quickly.
+   * its key lies beyond `#front`. A cycle finds only one such waiter, the oldest. To serve many in few cycles, each
+   * that finds one lengthens the list.
    */
   #extraLength = 0;
   #cycle: Cycle | undefined;
@@ -140,12 +142,12 @@ export class QueueMonitor {
     else if (this.#cycle?.phase === 'far') this.#watchOwnKey(waiter);
   }
 
-  /** Whether the key was among the oldest at the last read, and is not known to be deleted. */
+  /** Whether the key was among the oldest at the last read, and is not known to be deleted (own-lock-waits.ts). */
   isAtFront(key: Uint8Array): boolean {
     return this.#front.has(this.#id(key));
   }
 
-  /** Returns the known keys ahead of a waiter, for diagnostics. */
+  /** Returns the known keys ahead of a waiter. own-lock-waits.ts uses them to find one that waits for its own lock. */
   predecessors({ key, mode }: QueueKey): Predecessors {
     const known = this.#nearest.length > 0 ? this.#nearest : [...this.#front.values()].map((kv) => kv.key);
     const own = known.findIndex((each) => Buffer.compare(each, key) === 0);
@@ -200,12 +202,12 @@ export class QueueMonitor {
     if (this.#cycle !== cycle) return;
     cycle.revision = view.front.revision;
     this.#setFront(view.front);
-    const near = this.#handOverAtFront(cycle.revision);
-    if (near === undefined) await this.#followOldest(cycle, view);
-    else await this.#followFront(cycle, near);
+    const nearWaiter = this.#handOverAtFront(cycle.revision);
+    if (nearWaiter === undefined) await this.#followOldest(cycle, view);
+    else await this.#followFront(cycle, nearWaiter);
   }
 
-  /** No waiter is near the front, so this decides by the keys just ahead of the oldest, which the read has too. */
+  /** Runs if no waiter is near the front. The keys just ahead of the oldest show whether it holds, or what to watch. */
   async #followOldest(cycle: Cycle, view: QueueView): Promise<void> {
     const { oldest } = cycle;
     if (view.own === undefined) return this.#fail(oldest, keyDeletedError());
@@ -276,8 +278,8 @@ export class QueueMonitor {
   async #followFront(cycle: Cycle, next: Waiter): Promise<void> {
     cycle.phase = 'near';
     this.#extraLength = 0;
-    // The waiter's own key is among those checked. If its deletion went unnoticed, this cycle would keep waiting for
-    // that waiter, and never examine the client's next one.
+    // If the deletion of this waiter's own key went unnoticed, the cycle would keep waiting for it, and never examine
+    // the client's next waiter. So that key is checked along with the older ones.
     const blockers = [...this.#front.values()].filter((kv) => kv.createRevision <= next.token).map((kv) => kv.key);
     this.#checkBlockers(cycle, blockers);
     const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, cycle.revision, cycle.stop.signal);

@@ -97,7 +97,8 @@ export interface Revisions {
  * - `ifFree`: unless another key excludes the candidate. A full semaphore is still entered, because a transaction
  *   cannot compare counts.
  * - `ifSameLimit`: unless the candidate is a semaphore, and one with another limit is queued.
- * - `behindWaiter`: like `ifSameLimit`, but the candidate expects to wait, so the transaction does not count the keys.
+ * - `behindWaiter`: like `ifSameLimit`, for a client that already has a waiter in the queue. The candidate expects to
+ *   wait too, so the transaction omits the counts that could prove that it holds the lock.
  * - `always`.
  */
 export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'behindWaiter' | 'always';
@@ -110,7 +111,7 @@ export type Entry =
   | (Revisions & { readonly type: 'queued' })
   /** No key was written, because another candidate is in the way. */
   | { readonly type: 'taken' }
-  /** No key was written. The keys in the response are no candidates, but it has only the first of each range. */
+  /** No key was written. The first key of each range in the way is no candidate, but a later one may be. */
   | { readonly type: 'undecided' };
 
 /** The ranges that must be empty for the candidate to enter. */

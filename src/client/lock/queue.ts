@@ -67,9 +67,9 @@ export interface CandidateOptions {
   readonly claimsSlot?: boolean;
   /** The session of the key. It is passed on to the `AcquiredKey`, or released if the lock is not acquired. */
   readonly handle: SessionHandle;
-  /** Called when the request to enter the queue has got its response. */
+  /** Called when the request to enter the queue has got its response. `Locks` then lets another request enter. */
   readonly onEntered?: () => void;
-  /** Called when the candidate gives up (see `#startGiveUpTimer`). */
+  /** Called when the candidate gives up. A call for several names then releases those that it holds. */
   readonly onGiveUp?: (() => void) | undefined;
 }
 
@@ -85,6 +85,7 @@ export class Candidate {
   readonly #onGiveUp: (() => void) | undefined;
   /** A request to create the key got no response, and may still be applied. */
   #createInDoubt = false;
+  /** A response has shown that the key exists. Without this or `#createInDoubt`, `#leave` deletes nothing. */
   #hasEntered = false;
   #slot: number | undefined;
   /** Aborts when the wait or the session ends, or the candidate gives up. */
@@ -114,7 +115,8 @@ export class Candidate {
   /** Enters the queue, and waits until it holds the lock. */
   async acquire(): Promise<AcquiredKey> {
     const revisions = await this.#underSession(async (signal) => {
-      // Both conditions keep a semaphore out of a queue that has another limit, and always hold for other modes.
+      // The two conditions differ only in cost (`EntryCondition`). Both keep a semaphore out of a queue that has
+      // another limit, and always hold for other modes.
       const isBehindWaiter = this.#parts.monitors.hasWaiters(this.#queueKey.queue);
       let entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'ifSameLimit', signal);
       // Data under the lock's name can fail the condition too. It must not keep the candidate out for ever.
@@ -167,8 +169,7 @@ export class Candidate {
         const holder = { ...this.#queueKey, ...result, value: this.#value };
         this.#slot = await claimSlot(this.#parts.context, holder, this.#wait, stop.signal);
       }
-      // A lease that was idle has only part of its TTL left, so the caller gets the lock only after its pending
-      // renewal.
+      // A lease that was idle has only part of its TTL left, so the caller gets the lock only after its renewal.
       if (renewal !== undefined && result !== undefined) await unlessAborted(renewal, stop.signal);
       return result;
     } catch (error) {
@@ -196,9 +197,10 @@ export class Candidate {
       if (confirmedMs > sinceMs) return this.#startGiveUpTimer(confirmedMs);
       const message = `the queue of ${this.#wait.subject} could not be read for ${limitMs} ms`;
       this.#stop.abort(new LeaseError('unavailable', message, { retryable: true }));
+      // The deletion of the key may fail too. No new lock may use the session, so that its lease ends with the key.
       this.#handle.discard();
-      // A session that names its key as etcd does may have only one key, so the caller cannot try again under it. Its
-      // renewals stop, and its lease expires.
+      // A session whose key has no serial, as with etcd's clients (`nameAsEtcd`), may have only that one key. The
+      // caller cannot try again under it, so its renewals stop, and its lease expires.
       if (session.isSingleKey) void session.lease.detach();
       this.#onGiveUp?.();
     });
@@ -280,8 +282,9 @@ export class Candidate {
       this.#stop.abort(invalidArgument(`${wait.subject} would wait forever: ${reason}`)),
     );
     this.#monitor = monitor;
-    // The candidate now has a place to lose, so an alarm of the cluster no longer ends its wait.
+    // An alarm, such as that of a full quota, fails a new lock request. This one has a place to lose, and so waits on.
     wait.outlastsAlarms = true;
+    // The reason that the error of a timeout gives.
     wait.blockedBy = () => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders();
     try {
       return await monitor.waitForLock({ ...queueKey, token, subject: wait.subject }, signal);

@@ -55,13 +55,13 @@ export async function claimSlot(
   wait: Wait,
   signal: AbortSignal,
 ): Promise<number> {
-  const [claims, id] = [lastClaims.getOrInsertComputed(context, () => new Map()), keyId(holder.queue.key)];
-  const earlier = claims.get(id) ?? Promise.resolve();
+  const [lastByQueue, id] = [lastClaims.getOrInsertComputed(context, () => new Map()), keyId(holder.queue.key)];
+  const earlier = lastByQueue.get(id) ?? Promise.resolve();
   const slot = unlessAborted(earlier, signal).then(() => new Claim(context, holder, wait, signal).run());
   const end: Promise<boolean> = Promise.allSettled([earlier, slot]).then(
-    () => claims.get(id) === end && claims.delete(id),
+    () => lastByQueue.get(id) === end && lastByQueue.delete(id),
   );
-  claims.set(id, end);
+  lastByQueue.set(id, end);
   return await slot;
 }
 
@@ -82,7 +82,8 @@ class Claim {
     let { modRevision } = this.#holder;
     let free = await this.#readRecent();
     // The slot is a random one of the `spread` lowest that are free. The first try takes the lowest, which keeps the
-    // note short. Each collision widens the choice, so that the same holders are unlikely to collide again.
+    // note short. Each collision at least doubles the choice, and leaves four slots or more for each claim that it has
+    // seen, so that the same holders are unlikely to collide again.
     for (let spread = 1; ;) {
       const slot = free && pickSlot(free, spread, this.#context.clock.random());
       if (free === undefined || slot === undefined) {
@@ -108,6 +109,7 @@ class Claim {
       const response = await this.#retry((signal) => this.#context.calls.call('range', request, read, { signal }));
       const { kvs, more } = response;
       const oldestRevision = kvs.at(-1)?.modRevision ?? 0n;
+      // A note is usable if the response reaches back to its revision. If it has all keys (not `more`), none is needed.
       const note = more
         ? this.#others(kvs)
             .map((kv) => decodeFreeSlots(kv, mode.capacity))
@@ -119,8 +121,8 @@ class Claim {
   }
 
   async #readAll(): Promise<FreeSlots> {
-    // The holders are the first `capacity` keys of the queue. For a semaphore, `readQueue` would also list as many keys
-    // just ahead of this one, and so read them twice. For an exclusive lock, it lists only a few of those.
+    // The holders are the first `capacity` keys of the queue. `readQueue` also lists the keys just ahead of this one,
+    // which for a semaphore would read the holders twice. So the mode is given as exclusive, which lists only a few.
     const candidate = { ...this.#holder, mode: exclusive };
     const { capacity } = this.#holder.mode;
     const { own, front } = await this.#retry((signal) => readQueue(this.#context, candidate, capacity, signal));

@@ -95,6 +95,7 @@ const requestMs = 60_000;
 const pollMsMax = 500;
 /** Ended pauses add up while no instance runs that would remove them. Only this many of the latest are kept. */
 const pausesMax = 20;
+/** About 300 years. */
 const pauseMsMax = 1e13;
 
 /** A job of `client.schedule` or `client.once`, wherever it runs. Created by `client.job`. */
@@ -260,20 +261,26 @@ export class JobControl {
     );
   }
 
-  /** Keeps the request stored until the attempt has started, and resolves to the read that shows that. */
+  /**
+   * Keeps the request stored until the attempt has started, and resolves to the read that shows that. It withdraws the
+   * request and rejects if `signal` aborts, or if no instance starts it although nothing is in its way for `takeMsMax`.
+   */
   async #request(wanted: Omit<RunRequest, 'untilMs'>, signal: AbortSignal | undefined): Promise<Read> {
     const { clock } = this.#context;
     const { occurrence, attempt } = wanted;
     const isOwn = ({ request }: Read): boolean => request?.occurrence === occurrence && request.attempt === attempt;
     // Only the first write is declared as an operator's action; the others renew it.
     let act: ReturnType<typeof declare> | undefined = declare('job run');
+    // No record has revision -1, so the first poll starts the time limit.
     let [freeSinceMs, recordRevision] = [0, -1n];
     const poll = async (): Promise<Read | undefined> => {
       const state = await this.#read({}, occurrence);
       if (lastAttempt({ name: occurrence }, state) >= attempt) return state;
-      const leftMs = (state.request?.untilMs ?? 0) - state.nowMs;
-      // The time limit starts again while the request is behind another run or another operator's request.
-      const isBehindOther = state.isLocked || state.modRevision !== recordRevision || (leftMs > 0 && !isOwn(state));
+      const requestLeftMs = (state.request?.untilMs ?? 0) - state.nowMs;
+      // The time limit starts again during another run, after one that has changed the record since the last poll, and
+      // while another operator's request is stored.
+      const isBehindOther =
+        state.isLocked || state.modRevision !== recordRevision || (requestLeftMs > 0 && !isOwn(state));
       if (isBehindOther) freeSinceMs = clock.monotonicMs();
       recordRevision = state.modRevision;
       if (signal?.aborted === true || clock.monotonicMs() - freeSinceMs > takeMsMax) {
@@ -283,7 +290,7 @@ export class JobControl {
         throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
       }
       // The key has room for one request. This one is stored once another has expired, and renewed after half its time.
-      if (state.scheduled === undefined || leftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
+      if (state.scheduled === undefined || requestLeftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
       const request = { ...wanted, untilMs: state.nowMs + requestMs };
       if (await this.#store.writeSchedule({ ...state, request }, state, {}, act)) act = undefined;
       return;
@@ -307,6 +314,7 @@ export class JobControl {
     const state = findRun(started)?.result === 'running' ? await this.#poll(poll, signal) : started;
     const run = findRun(state);
     if (run?.result === 'succeeded') return run;
+    // An instance that was shutting down has stopped the run. The next attempt is requested, if the time has one left.
     if (run?.error === stoppedText && attempt < (state.scheduled?.attempts ?? 1)) {
       return await this.#runAttempt({ occurrence, attempt: attempt + 1 }, hadSucceeded, signal);
     }
@@ -315,7 +323,8 @@ export class JobControl {
       const message = `${this.#subject} ${outcome} for ${occurrence} on ${formatIdentity(run)}: ${run.error ?? 'its process crashed or was cut off'}`;
       throw new LeaseError('job_failed', message, { cause: run, mayHaveApplied: true });
     }
-    // The record has only the last five runs, and this is no longer one. It still shows whether any attempt succeeded.
+    // The record has only the last five runs, and this is no longer one. It still shows whether any attempt succeeded,
+    // which tells this attempt's result unless an earlier one had succeeded.
     if (!hadSucceeded && findStarted({ name: occurrence }, state)?.succeeded === true) return { occurrence, attempt };
     const message = `${this.#subject} has run for ${occurrence}, but later runs have replaced its result`;
     throw new LeaseError(hadSucceeded ? 'unknown' : 'job_failed', message, { mayHaveApplied: true });
@@ -360,7 +369,10 @@ function declare(act: JobAct): Readonly<Record<string, string>> {
   return { [administrativeKey]: act };
 }
 
-/** Drops the pauses that have ended without a scheduled time in them, and stores the next time that is expected. */
+/**
+ * Returns the schedule's value with these pauses, and with `nextMs` computed again. A pause that has ended is kept only
+ * if a scheduled time lies in it, which would otherwise be made up.
+ */
 function withPauses(state: Read, pauses: readonly Pause[]): ScheduleValue {
   const { scheduled, nowMs } = state;
   if (scheduled === undefined) return { ...state, pauses: pauses.filter((each) => activePause([each], nowMs)) };

@@ -1,7 +1,7 @@
 /**
- * The copy that an instance of `client.schedule` keeps of its job's keys (../listing/jobs.ts): the last read, plus the
- * puts that its watches have shown since. With it, the instance sees without a request that another has started a run.
- * The copy can be late, so it only decides how long to wait; every write follows a read.
+ * Each process that calls `client.schedule`, an *instance*, keeps a copy of the job's keys (../listing/jobs.ts): the
+ * last read, plus the puts that its watches have shown since. With it, the instance sees without a request that another
+ * has started a run. The copy can be late, so it only decides how long to wait; every write follows a read.
  *
  * The instance gets the state from `observe`, or from `refresh` if the copy is unusable, and then waits with
  * `untilChange`. A change between the two calls is not missed: it ends that wait at once.
@@ -36,7 +36,7 @@ export class JobMirror {
   readonly #pool: WatchStreamPool;
   readonly #name: string;
   readonly #stop: AbortSignal;
-  #read: (Observation & { readonly at: Instant }) | undefined;
+  #lastRead: (Observation & { readonly at: Instant }) | undefined;
   /** False during a read, and whenever the copy may lack a change. */
   #isValid = false;
   /** The latest puts since the last read began. */
@@ -55,7 +55,7 @@ export class JobMirror {
   async refresh(read: () => Promise<Observation>): Promise<Observation> {
     [this.#puts, this.#change, this.#isValid] = [{}, new AbortController(), false];
     const observation = await read();
-    this.#read = { ...observation, at: readClocks(this.#pool.context.clock) };
+    this.#lastRead = { ...observation, at: readClocks(this.#pool.context.clock) };
     this.#isValid = true;
     return observation;
   }
@@ -69,10 +69,10 @@ export class JobMirror {
   /** Returns the copy, or undefined if the keys must be read. */
   observe(): Observation | undefined {
     if (this.#change.signal.aborted) this.#change = new AbortController();
-    if (this.#read === undefined || !this.#isValid) return undefined;
-    const ageMs = elapsedMs(this.#pool.context.clock, this.#read.at);
-    const state = ageMs < ageMsMax ? this.#withPuts(this.#read.state) : undefined;
-    return state && { state, nowMs: this.#read.nowMs + ageMs };
+    if (this.#lastRead === undefined || !this.#isValid) return undefined;
+    const ageMs = elapsedMs(this.#pool.context.clock, this.#lastRead.at);
+    const state = ageMs < ageMsMax ? this.#withPuts(this.#lastRead.state) : undefined;
+    return state && { state, nowMs: this.#lastRead.nowMs + ageMs };
   }
 
   /** Applies the newer puts to a read. Returns undefined if one is not a job's value; the next read reports that. */
@@ -102,10 +102,11 @@ export class JobMirror {
   #follow(which: 'record' | 'schedule', key: string): void {
     const signal = this.#stop;
     if (signal.aborted) return;
-    const options = { from: (this.#read?.state.revision ?? 0n) + 1n, only: 'put', signal } as const;
+    const options = { from: (this.#lastRead?.state.revision ?? 0n) + 1n, only: 'put', signal } as const;
     new Subscription(this.#pool, key, options, {
       onEvent: (event) => {
         if (event.type === 'put') this.#puts[which] = copyPut(event.kv);
+        // Any other event is a resync: the history was compacted, so puts may have been missed.
         else this.#isValid = false;
         this.#change.abort(null);
       },
@@ -119,24 +120,26 @@ export class JobMirror {
   }
 
   /**
-   * Resolves at the next change, after `ms`, or when the copy gets too old. With `wait`, it instead resolves when that
-   * function does, and passes it a signal that aborts at those events.
+   * Resolves at the next change, after `ms`, or when the copy gets too old. If `task` is given, those events only abort
+   * its signal, and this resolves when the task does, whether that is earlier or later.
    */
-  async untilChange(ms: number, wait?: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  async untilChange(ms: number, task?: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { clock } = this.#pool.context;
     const [start, end] = [readClocks(clock), new AbortController()];
-    const ageMs = this.#read === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#read.at);
+    const ageMs = this.#lastRead === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#lastRead.at);
     const totalMs = Math.min(ms, ageMsMax - ageMs);
     const { signal } = end;
     const finish = (): void => end.abort(null);
     const unsubscribes = [this.#stop, this.#change.signal].map((each) => onAbort(each, finish));
-    const time = async (): Promise<void> => {
+    const sleepUntilEnd = async (): Promise<void> => {
       for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
         await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
       }
     };
     try {
-      await (wait === undefined ? time() : Promise.all([time().finally(finish), wait(signal).finally(finish)]));
+      await (task === undefined
+        ? sleepUntilEnd()
+        : Promise.all([sleepUntilEnd().finally(finish), task(signal).finally(finish)]));
     } finally {
       for (const unsubscribe of unsubscribes) unsubscribe();
     }

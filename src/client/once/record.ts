@@ -38,7 +38,7 @@ export interface JobState extends ScheduleValue {
   readonly record: JobRecord | undefined;
   /** Of the record; 0 if there is none. */
   readonly modRevision: bigint;
-  /** What the archive has for the occurrence that was passed to `read`; empty if it has nothing. */
+  /** What the archive has for the occurrence that was passed to `read`: at most one entry for each of two spellings. */
   readonly archived: readonly StartedOccurrence[];
   /** The mod revision of the schedule's key, or 0. */
   readonly scheduleRevision: bigint;
@@ -50,7 +50,7 @@ export interface JobState extends ScheduleValue {
   readonly recoveredMs: number;
   /** The members' Unix times during the read. etcd reports none. */
   readonly clocksMs: readonly number[];
-  /** How long the read took. */
+  /** How long the read took. `clocksMs` may be that old, so a caller that needs the time repeats a slow read. */
   readonly readMs: number;
 }
 

@@ -33,6 +33,7 @@ export interface Started {
 
 type FinishedRun = Omit<JobRunMessage, 'name'>;
 
+/** The error of a run that outlasts the `grace` of `Schedule.close`. control.ts recognizes it in the record. */
 export const stoppedText = 'the run was stopped, because its schedule was closed';
 const errorLengthMax = 200;
 export const stderrLengthMax = 1_000;
