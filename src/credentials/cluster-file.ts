@@ -10,7 +10,11 @@ export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
 /** Every member's certificates have this name, wherever it runs. */
 export const memberServerName = 'member.leasehold.internal';
 
-/** A member's certificates have these names up to its own epoch, so a client refuses those that missed a start-over. */
+/**
+ * A file's *epoch* counts its *start-overs*, in which `leasehold init --start-over` replaces a lost cluster. A member's
+ * certificates have the names of all epochs up to its own, so a client that asks for its file's epoch refuses a member
+ * that missed a start-over.
+ */
 export function serverNameOfEpoch(epoch = 0): string {
   return epoch === 0 ? memberServerName : `epoch-${epoch}.${memberServerName}`;
 }
@@ -37,7 +41,7 @@ export interface ClientCredentials {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
-  /** The epoch that members must have reached. Only in files from a start-over by 0.6, which kept the secret. */
+  /** The epoch that members must have reached. Only a start-over by release 0.6 sets it, as that kept the same CA. */
   readonly epoch?: number;
 }
 

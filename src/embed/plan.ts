@@ -3,8 +3,9 @@
  * expresses them as flags. `planMember` plans one member: from a cluster file, alone on a free port, or with the
  * `peers` that the application names. `planCluster` plans a whole cluster on this machine.
  *
- * A directory that has data keeps the member list of its first start. The options must fit that list, and a member
- * whose address has changed since is reached through --peer-hints or --peer-dial.
+ * A directory that has data keeps the member list of its first start, the *stored* list. The options must fit that
+ * list. A peer whose address has changed since is reached through --peer-hints, which is tried before the stored
+ * address, or through --peer-dial, which replaces it.
  */
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
@@ -49,6 +50,7 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   if (clusterFile) return planFromFile(options, clusterFile);
   const flags = revisionFlags(dataDir);
   const stored = await readPeerUrls(dataDir);
+  // `planCluster` keeps its members in the subdirectories n1, n2 and so on.
   if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a whole cluster; use startCluster, or another dataDir`);
   }
@@ -89,7 +91,10 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   ]);
 }
 
-/** Data in a temporary directory is meant to be lost, and tests may expect small revisions. */
+/**
+ * A new cluster normally moves its revision up to the clock, so that fencing tokens rise after a loss of data. This is
+ * turned off for a temporary directory, whose data is meant to be lost, because tests may expect small revisions.
+ */
 function revisionFlags(dataDir: string | undefined): readonly string[] {
   return dataDir === undefined ? ['--bump-revision-if-new=false'] : [];
 }
@@ -110,8 +115,9 @@ async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions,
     throw invalidArgument(`name must be one of the members in clusterFile (${names}), but is ${name ?? 'missing'}`);
   }
   if (dataDir === undefined) throw invalidArgument('a member with clusterFile needs a dataDir that outlasts restarts');
-  const moved = await checkWorkingDirectory(dataDir, String(Object(file.json['member']).id), self.name);
-  if (moved !== undefined) throw invalidArgument(`dataDir: ${moved}`);
+  // A relative `dataDir` may have meant another directory at the last start.
+  const problem = await checkWorkingDirectory(dataDir, String(Object(file.json['member']).id), self.name);
+  if (problem !== undefined) throw invalidArgument(`dataDir: ${problem}`);
   return {
     name: self.name,
     dataDir: resolve(dataDir),
@@ -139,7 +145,8 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   }
   const stored = await readPeerUrls(dataDir && join(dataDir, 'n1'));
   const length = stored.size || (members ?? 3);
-  if (length !== (members ?? length)) {
+  const contradictsStoredSize = length !== (members ?? length);
+  if (contradictsStoredSize) {
     throw invalidArgument(
       `members is ${members}, but the cluster in ${dataDir} has ${length}; omit it, or use another dataDir`,
     );

@@ -16,6 +16,17 @@ import type { HostClock } from './host-clock.ts';
  * - `isolated`: it cannot catch up, and serves what it can from its own state.
  * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and
  *   watches and waits end.
+ *
+ *     from                  to          when
+ *     current, isolated     checking    the member starts, or a snapshot arrives
+ *     checking, behind      current     a barrier completes in time, or the member has led for `timeoutsMax.leading`
+ *     checking              behind      `timeoutsMax.checking` has passed under another leader
+ *     behind                checking    the member becomes the leader
+ *     checking, behind      isolated    `timeoutsMax.leaderless` has passed without a leader
+ *     current               isolated    broken links or a hung disk *cut the member off* (`Member.isCutOff`)
+ *     current               checking    it served without a barrier because it led, and no longer leads
+ *     isolated, outOfSpace  checking    it can receive the log again
+ *     any                   outOfSpace  it lacks space; a corrupt member becomes `isolated` instead
  */
 export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated' | 'outOfSpace';
 
@@ -52,7 +63,7 @@ export class CatchUp {
   readonly #listeners = new Set<() => void>();
   #phase: CatchUpPhase = 'current';
   #phaseSinceMs = 0;
-  /** See `msSinceServing`. Undefined until the phase has become `current`. */
+  /** The start of `msSinceServing`. Undefined until the member has first entered `current`. */
   #lastServingMs: number | undefined;
   /** `isCutOff` at the last `update`. */
   #wasCutOff = false;
@@ -76,9 +87,10 @@ export class CatchUp {
   }
 
   /**
-   * How long the clients of this member have been looking for another one; `delayPreface` is brief while that is short.
-   * It counts from when the member stopped being `current`. It starts again if the member is then cut off, because only
-   * that ends its keep-alive streams. Infinity if the member has not served since its start.
+   * How long the clients of this member have been looking for another one. `delayPreface` delays new connections only
+   * briefly while that time is short. It counts from when the member stopped being `current`. Keep-alive streams stay
+   * open until the member is cut off, and their clients begin to look only then, so the time starts again at that
+   * point. Infinity if the member has not served since its start.
    */
   get msSinceServing(): number {
     return this.#member.clock.nowMs() - (this.#lastServingMs ?? Number.NEGATIVE_INFINITY);

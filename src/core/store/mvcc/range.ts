@@ -5,9 +5,10 @@
  * In general, the range is scanned page by page, and entries may be applied between the pages (see `OpenRead`). Three
  * kinds of request have a shortcut with the same result:
  *
- * 1. A request for only the keys of locks reads the `LockIndex`.
- * 2. A count at the current revision comes from the tree of live keys.
- * 3. A lock's waiter asks for the oldest key under a prefix, or for its own predecessor. `QueueCache` has those.
+ * 1. A request with our extension `onlyLockKeys` reads the `LockIndex`, which has the keys of all locks.
+ * 2. A count at the current revision comes from the tree of *live* keys, those that exist now.
+ * 3. A lock's *queue* is the keys under its prefix, in the order of their creation. A waiter asks for the oldest of
+ *    them, or for the one before its own. `QueueCache` has those.
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { emptyBytes } from '../../../base/bytes.ts';
@@ -56,8 +57,8 @@ const indexedLocksMax = 2_048;
 
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. A command that is being applied
- * passes `LATEST_REVISION`. For any other read, writes between the steps change nothing at its revision, but that is
- * then no longer the latest, so `isLatest` is asked again after each pause.
+ * passes `LATEST_REVISION`. During any other read, writes may be applied between the steps. The live keys are then no
+ * longer those of `revision`, so `isLatest` is checked again after each pause.
  */
 export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
   const { index, revisions, keysPerStep } = kv;
@@ -86,7 +87,8 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     if (queue !== undefined) {
       const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
       if (version === undefined) return { versions: [], more, count: countLive };
-      // The cache has every key under the prefix. If the one found is data, or of another lock, the scan must decide.
+      // The cache also has keys under the prefix that are not this lock's. If a filter rejects the one found, the scan
+      // below finds the right one.
       if (passesFilters(range, version)) return { versions: [version], more, count: countLive };
     }
   }
@@ -114,15 +116,16 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
 }
 
 function* finishSelection(range: Range, collector: Collector, count: number): Steps<Selection> {
-  const ordered = collector.finish();
-  const sorted = 'next' in ordered ? yield* ordered : ordered;
+  const versionsOrSteps = collector.finish();
+  const sorted = 'next' in versionsOrSteps ? yield* versionsOrSteps : versionsOrSteps;
   const more = range.limit > 0 && collector.count > range.limit;
   return { versions: more && sorted.length > range.limit ? truncate(sorted, range.limit) : sorted, more, count };
 }
 
 /**
- * Returns the interval's lock keys at the revision, or undefined if a scan must find them. The index has only those
- * that exist now. Any other that existed at the revision has changed since, so the later changes are added.
+ * Returns the interval's lock keys at the revision, or undefined if a scan must find them. The index has only the lock
+ * keys that exist now. One that existed only at the revision has changed since, so the keys of all later changes are
+ * examined too. That is not done while a command is partly applied (`hasPendingChanges`).
  */
 function findLocks({ index, history }: KvStore, interval: Interval, revision: number): KeyVersion[] | undefined {
   const { revisions } = history;
@@ -135,7 +138,7 @@ function findLocks({ index, history }: KvStore, interval: Interval, revision: nu
   return sortedByKey(versions.filter(isLockVersion));
 }
 
-/** Yields the changes after `revision`, up to the revision that is current when the iteration begins. */
+/** Yields the changes after `revision`, up to the revision that is current at the start. `roundUp` skips gaps. */
 function* changesAfter(history: KvStore['history'], revision: number): Generator<KeyVersion> {
   const { current } = history.revisions;
   for (let later = history.roundUp(revision + 1); later <= current; later = history.roundUp(later + 1)) {

@@ -80,6 +80,7 @@ export type DecodedRecord =
   | ({ readonly type: 'member' } & MemberRecord)
   | { readonly type: 'alarms'; readonly raised: readonly RaisedAlarm[] }
   | AuthRecord
+  /** One of the named integers of the replicated state (../scalars.ts). */
   | { readonly type: 'scalar'; readonly id: number; readonly value: number };
 
 /** Writes the checksum and separates key from value. The record may not change afterwards. */

@@ -48,7 +48,10 @@ class Chunk extends BufferView implements OpsPart {
     return this.end + size <= this.bytes.length;
   }
 
-  /** Encodes a version whose record has `size` bytes, and returns the record's offset. */
+  /**
+   * Appends a version to the pack at the end, and returns the offset of its record. In a pack, a record has a size
+   * field before it instead of a checksum behind it. So it still takes `size` bytes, and its hashed part ends at `end`.
+   */
   addVersion(version: KeyVersion, size: number): number {
     const spans = this.#spans;
     const { end: at } = this;
@@ -92,7 +95,7 @@ class Chunk extends BufferView implements OpsPart {
   }
 }
 
-/** Versions whose records are encoded only when the batch is read. */
+/** Versions whose records are encoded only when the backend reads them. */
 class DeferredVersions implements OpsPart {
   readonly versions = newVersionList();
 
@@ -108,7 +111,7 @@ class DeferredVersions implements OpsPart {
 export class WriteQueue {
   readonly sum = new RecordSum();
   #parts: OpsPart[] = [];
-  /** The buffers of the last drained batch, which the backend may still be reading. */
+  /** The buffers of the last *batch*, the result of `drain`, which the backend may still be reading. */
   #inUse: Buffer[] = [];
   /** The buffers of the batch before that, which new chunks reuse. */
   #spare: Buffer[] = [];
@@ -135,7 +138,7 @@ export class WriteQueue {
     this.#ensureDeferred().versions.push(version);
   }
 
-  /** Queues the deletion of a version, and moves its hash from `sum` to `removedSum`. */
+  /** Queues the deletion of a swept version. Its hash moves from `sum` to `removedSum`, which HashKV still includes. */
   removeVersion(version: KeyVersion, removedSum: RecordSum): void {
     const size = versionRecordBytes(version);
     this.#remove(this.#encodeToScratch(version, size), VERSION_KEY_BYTES, size, removedSum);

@@ -6,7 +6,8 @@
  *   waits, and clients take turns.
  * - A `SharedLimit` each for what clients hold: request bytes, watchers and lock waiters. It refuses heavy clients.
  *
- * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, and forgets idle ones.
+ * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, tells `FileUses` which users have open
+ * streams, and forgets idle clients.
  */
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
@@ -27,15 +28,15 @@ const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
 /** The minimum is high: renewals have a known cost and must keep their throughput when other work slows the member. */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**
- * While the node applies a long command, TTL queries and some renewals wait for it, and can fill `renewalWindow`. The
- * renewals behind them must still reach the leader, or their leases expire (L12). So the window is larger meanwhile: it
- * holds half of the queries that the node accepts.
+ * While the node applies a long command, TTL queries wait for it, as do the renewals of unknown and of some key-bound
+ * leases. They can fill `renewalWindow`. The renewals behind them must still reach the leader, or their leases expire
+ * (L12). So the window is larger meanwhile, but stays well below the number of requests that the node accepts.
  */
 const renewalWindowWhileApplyingUs = (waitingRequestsMax / 2) * renewalCostUs;
 /**
  * Large reads are interleaved with other work, so their window only bounds memory. Each is charged the same nominal
- * cost, and the window holds 16 of them. The reads of a connection with little in flight bypass the window (see
- * `FairQueue`).
+ * cost, and the window holds 16 of them. Beyond those, `FairQueue` lets each connection have one read in flight, or up
+ * to ten while few connections are reading.
  */
 const largeReadNominalUs = 100;
 const largeReadWindowUs = 16 * largeReadNominalUs;
@@ -60,7 +61,7 @@ export class Admission {
     this.#metrics = metrics;
     const options = {
       clock: member.clock,
-      // etcd's request timeout.
+      // How long a request may be queued while none succeeds. This is etcd's request timeout.
       stallTimeoutMs: 5_000 + 2 * member.options.electionTimeoutMs,
       isApplying: () => !member.state.isBetweenEntries,
     };
@@ -106,14 +107,17 @@ export class Admission {
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
     if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));
+    // If there is room, `submit` calls `start` at once, and nobody needs waking. Otherwise `wake` is replaced below.
     let wake = (): void => undefined;
     const start = (permit: Permit): void => {
       if (hasCallEnded(ctx)) permit.release('unused');
       else onCallEnd(ctx, () => permit.release('succeeded'));
+      // This tells the method that it has been admitted, and lets it release the permit early.
       ctx.permit = permit;
       wake();
     };
-    if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadNominalUs, { start })) return undefined;
+    const hasStarted = this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadNominalUs, { start });
+    if (hasStarted) return undefined;
     return new Promise<void>((resolve) => (wake = resolve)).then(() => {
       const error = hasCallEnded(ctx) ? 'canceled' : this.#member.suspendReason;
       if (error !== undefined) throw rpcError(error);
@@ -122,7 +126,9 @@ export class Admission {
 
   #add(user: string, connection: unknown, address: string): Client {
     const userClients = this.#clients.get(user) ?? new Map<unknown, Client>();
-    const client = new Client(user, address, this.#limits, user === '' ? undefined : userClients);
+    // Connections with the same owner get one share of each queue. The user's map serves only as that identity.
+    const owner = user === '' ? undefined : userClients;
+    const client = new Client(user, address, this.#limits, owner);
     this.#clients.set(user, userClients.set(connection, client));
     if (!this.#isSampling) this.#scheduleSample();
     return client;
@@ -145,7 +151,8 @@ export class Admission {
     this.#metrics.recordSample(heaviestClients(groups, intervalMs));
     for (const [user, userClients] of this.#clients) {
       for (const [connection, client] of userClients) {
-        // A team's file is in use for as long as it has an open stream, even if it starts no new RPC.
+        // Before operators withdraw a team's client file, they check when it was last used. An open stream counts as a
+        // use, even if the client starts no new RPC.
         if (client.streams > 0) this.#member.fileUses.record(user, client.address, this.#member.clock.nowMs());
         if (client.isIdle) userClients.delete(connection);
         else client.resetActivity();

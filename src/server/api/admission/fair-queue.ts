@@ -35,7 +35,7 @@ export interface Task {
 export interface FairQueueOptions {
   readonly clock: HostClock;
   readonly window: WindowSizes;
-  /** A task times out after it has waited this long while no other task succeeded. */
+  /** The queue is *stalled* while no task succeeds. A task times out after it has waited this long in that state. */
   readonly stallTimeoutMs: number;
   /** Whether the member is applying a long command, which does not count as a stall. */
   readonly isApplying: () => boolean;
@@ -102,6 +102,7 @@ export class FairQueue {
   readonly #drained: Flow[] = [];
   /** Flows with work in flight. */
   #activeFlows = 0;
+  /** The work admitted in this iteration of the event loop. `#admit` schedules the `#dispatch` that resets it. */
   #iterationUs = 0;
   #isScheduled = false;
   #stallTimer: HostTimer | undefined;

@@ -1,7 +1,7 @@
 /**
  * Applies admission control to every RPC (V6). A request counts against a shared limit while it is in memory, and
  * writes wait in the fair queue before they are decoded. A read queues only if it turns out to be large
- * (`Admission.admitLargeRead`).
+ * (`Admission.admitLargeRead`). A bidirectional stream is only counted here, and its method admits the messages.
  * Invariants: V6 (pending work is bounded).
  */
 
@@ -27,17 +27,18 @@ const writeCosts: Partial<Record<RpcTraits['admission'], Cost>> = { write: reque
 
 /** Wraps a method in admission control. */
 export function admitMethod(method: Method, name: string, admission: Admission): Method {
-  const { admission: kind } = traitsOf(name);
+  const { admission: treatment } = traitsOf(name);
   switch (method.kind) {
     case 'unary':
       // A lock call may wait indefinitely. `LockQueues` admits it, under a limit of its own.
-      if (kind === 'lock') return method;
-      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[kind]) };
+      if (treatment === 'lock') return method;
+      return { kind: 'unary', call: admitUnary(method.call, admission, writeCosts[treatment]) };
     case 'serverStream':
       return {
         kind: 'serverStream',
         call: (request, outgoing, ctx) => {
-          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, kind === 'watcher');
+          const isWatch = treatment === 'watcher';
+          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, isWatch);
           method.call(request, outgoing, ctx);
         },
       };
@@ -73,7 +74,10 @@ function countStream(admission: Admission, ctx: CallContext): Client {
   return client;
 }
 
-/** Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. */
+/**
+ * Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. An election's Observe
+ * counts as a watch, and etcd's election server reports the errors of its watch with the code Unknown.
+ */
 function holdRequest(client: Client, ctx: CallContext, bytes: number, isWatch: boolean): void {
   const resource = isWatch ? 'watchers' : 'request_bytes';
   const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);

@@ -3,7 +3,7 @@
  * through all interceptors by itself, so the batch needs no authentication and decides nothing.
  *
  * The RPC is a stream. A client sends one batch, gets the result of each call as it finishes, and may then send the
- * next batch. `CallSlots` bounds the calls that one connection has in progress.
+ * next batch. Each call in progress holds one of its connection's *slots* (`CallSlots`), which bounds their number.
  * Invariants: V6 (pending work is bounded).
  */
 import { batchBytesMax, batchCallsMax } from '../../../proto/batch-limits.ts';
@@ -49,7 +49,7 @@ class BatchRunner implements Sink {
   readonly #ctx: CallContext;
   /** The RPC's deadline, on the member's clock. */
   readonly #deadlineMs: number;
-  /** The calls of the batch in progress, empty until they start. */
+  /** The calls of the batch in progress, empty until they start. Undefined between batches. */
   #calls: readonly BatchedCall[] | undefined;
   #isHalfClosed = false;
 

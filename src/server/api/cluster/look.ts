@@ -168,7 +168,8 @@ function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<Messa
       const plain = value instanceof Error ? value.message : value;
       return typeof plain === 'string' && plain.length > lengthMax ? `${plain.slice(0, lengthMax)}…` : plain;
     });
-  // Long names are cut, so that the other fields still say who did what.
+  // If the fields are too long together, each string is cut to a fifth of the limit, so that one long name does not
+  // displace the fields that say who did what.
   const whole = encode(logTextLengthMax);
   const json = whole.length > logTextLengthMax ? encode(logTextLengthMax / 5) : whole;
   return {

@@ -90,7 +90,8 @@ async function handleRequest(
 
 /**
  * Returns the name in the client's certificate. A name that is no user's is ignored, so that the client is asked for a
- * password instead. A team's name is kept even then, so that the client learns that its file was withdrawn.
+ * password instead. A team's client file is withdrawn by deleting its user, so such a name is kept even then, and the
+ * client gets the error that says so.
  */
 function usableCertificate(request: HttpRequest, { accessRules, member }: GatewayOptions): string | undefined {
   const name = accessRules && certificateName(accessRules, request);
@@ -122,8 +123,9 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     return isGet ? checkPage(member, section, subpath, url.searchParams) : notAllowed;
   }
   // For `/`, clients other than browsers get etcd's response, which some probes expect.
-  const isEntry = url.pathname === '/' ? request.headers.accept?.includes('text/html') : url.pathname === '/console/';
-  if (isEntry && isRead && hasConsole === true) {
+  const wantsConsole =
+    url.pathname === '/' ? request.headers.accept?.includes('text/html') : url.pathname === '/console/';
+  if (wantsConsole && isRead && hasConsole === true) {
     return { status: 302, type: textType, body: '', headers: { Location: '/console' } };
   }
   if (section === 'console' && hasConsole === true) {
@@ -176,7 +178,8 @@ const metricsOfThisTick = new Map<Metrics, Map<string, Promise<Page>>>();
 function metricsPage(request: HttpRequest, options: GatewayOptions): Promise<Page> {
   const { member, metrics, logins, api } = options;
   const ctx = { ...callContext(request), certificateName: usableCertificate(request, options) };
-  const scraper = identifyScraper(member, logins, ctx, api !== undefined);
+  const portServesKeys = api !== undefined;
+  const scraper = identifyScraper(member, logins, ctx, portServesKeys);
   const encoding = acceptsGzip(request) ? 'gzip' : 'identity';
   const pages = metricsOfThisTick.getOrInsert(metrics, new Map());
   process.nextTick(() => metricsOfThisTick.delete(metrics));

@@ -2,7 +2,10 @@
  * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares
  * this path in `proto/`. The body must arrive before the HTTP request timeout, which is suspended while the method
  * runs. Error texts match etcd's and gRPC's.
- * `call.upload` reserves memory for a large body, and pauses reading until it has it (body-upload.ts).
+ *
+ * `call.upload` (body-upload.ts) reserves memory for a large JSON value, and pauses reading until it has that. It is
+ * told how much of the value has arrived (`update`), that all has (`complete`), and that the value was passed on
+ * (`release`). `setRunning` suspends the request timeout, and `setPaused` stops reading for a method that is busy.
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -127,7 +130,7 @@ export class JsonApi {
     } else if (method.kind === 'serverStream') {
       method.call(message, call, call);
     } else {
-      // A client that is gone must not get a lock.
+      // A client that has closed its side of the connection may be gone, and must not get a lock.
       if (traitsOf(call.route.name).admission === 'lock') {
         call.connections.onClientEnd(call.request, () => call.abort());
       }
@@ -141,7 +144,8 @@ export class JsonApi {
               : call.respondLarge(new LargeResponse([response]));
           },
           (error: unknown) => {
-            // Over gRPC, Go's client recognizes a denial only by etcd's exact text.
+            // A team that is denied a key is told which prefix it may use. Only the gateway can add that, because over
+            // gRPC, Go's client recognizes a denial only by etcd's exact text.
             const denial = call.route.name.includes('.KV/') ? explainTeamDenial(error, call.caller) : undefined;
             call.reject(denial ?? toRpcError(error, onBug));
           },
@@ -171,7 +175,7 @@ export class JsonApi {
       // On a stream, etcd's gateway reports invalid JSON with the code Unknown.
       const message = next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, 'Unknown');
       if (message instanceof RpcError) {
-        // As in etcd, a bad value only ends the input of a stream that has begun.
+        // A bad first value fails the call. As in etcd, a later one only ends the input, unless it is too long.
         if (sink === undefined) call.reject(message);
         else if (next.type === 'tooLong') call.fail(message);
         close();
@@ -213,6 +217,7 @@ export class JsonApi {
     });
   }
 
+  /** *Plain* requests are those of HTTP locks, which people write by hand. They get stricter checks (json/plain.ts). */
   #toProtobuf(route: Route, next: Exclude<NextValue, { type: 'more' }>, badJsonCode: CodeName): Uint8Array | RpcError {
     switch (next.type) {
       case 'bad':

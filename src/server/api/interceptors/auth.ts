@@ -4,7 +4,8 @@
  * them for each service, because clients log in again only when they recognize that form.
  *
  * A *team* has client files of its own, each with a certificate that names one user (src/proto/team.ts). Deleting that
- * user *withdraws* the file, whose calls then get an error that says so.
+ * user *withdraws* the file, whose calls then get an error that says so. The same holds for the *shared* client file,
+ * which belongs to no team and names `sharedUser`.
  * Invariants: A1 (roles limit access).
  */
 import { parseTeamUser, sharedUser } from '../../../proto/team.ts';

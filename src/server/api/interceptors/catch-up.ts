@@ -24,8 +24,8 @@ import { clientVersionKey } from './clients.ts';
 /**
  * gRPC clients use a connection only once the server has sent its HTTP/2 preface. Returns undefined if that may be sent
  * at once. Otherwise the promise resolves when the member serves again, or after a delay, so that operators can still
- * query it. The delay is short at first: behind a load balancer, the holders that this member has sent away may reach
- * it again, and their leases are about to expire.
+ * query it. Behind a load balancer, the lock holders that this member has just sent away may reach it again, with
+ * leases that are about to expire. So the delay is short at first, and grows with the time since the member served.
  */
 export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
   if (!catchUp.isInProgress) return undefined;
@@ -54,14 +54,17 @@ interface HeldCall {
   fail(error: RpcError): void;
 }
 
-/** It must run before authentication, because the users in a state that is behind are out of date too. */
+/** This interceptor must precede authentication, which would otherwise check callers against outdated users. */
 export function checkCatchUp(api: Api): Interceptor {
   const { member } = api;
   const held = new HeldCalls(api);
   return (method, name) => {
     if (traitsOf(name).catchUp === 'served') return method;
     const isKeepAlive = name.endsWith('KeepAlive') || name === renewLockMethod;
-    /** Whether the RPC may run now, although the member may be behind. `request` is given only for unary RPCs. */
+    /**
+     * Whether the RPC may run now. During a catch-up, only renewals, releases of locks, snapshots and the local member
+     * list may, each under a condition. `request` is given only for unary RPCs.
+     */
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
       // The leader responds to renewals, and they have no time to wait.
@@ -115,9 +118,10 @@ function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array)
 }
 
 /**
- * Whether a member that has not caught up still serves renewals. One that is out of space may stop applying the log,
- * and so miss that a user was deleted (A1). It therefore serves them only while authentication is disabled. If that has
- * been enabled without its knowledge, the leader ignores its renewals.
+ * Whether a member that has not caught up still passes renewals to the leader. It does while it is `checking`, but not
+ * once it is `behind`. One that is out of space may stop applying the log, and so miss that a user was deleted (A1). It
+ * therefore passes them on only while authentication is disabled. If that has been enabled without its knowledge, the
+ * leader ignores its renewals.
  */
 export function forwardsRenewals({ catchUp, state }: Member): boolean {
   return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);

@@ -1,6 +1,7 @@
 /**
  * Records metrics for every RPC under the go-grpc-prometheus names that etcd's dashboards use. Also converts whatever a
- * service throws into an `RpcError`, so that no other error reaches a transport, and logs refusals.
+ * service throws into an `RpcError`, so that no other error reaches a transport, and logs refusals. RPCs of Go's
+ * clientv3 are also counted by the version that it sends.
  */
 
 import { deliver, sendFramed, sendLarge, totalLength } from '../../../transport/rpc/framed-messages.ts';
@@ -66,7 +67,7 @@ function createMeter(name: string, type: string, { metrics, audit, onBug }: Api)
     metrics.access.rejected(reason);
     audit.refusal(name, reason, ctx);
   };
-  // The messages in a batch are counted for their own methods.
+  // The batch RPC carries calls of other methods, which count their messages themselves. It must not count them again.
   const messages = name === batchMethod ? { received: () => {}, sent: () => {} } : {};
   return { ...meter, ...messages, failed, onBug };
 }

@@ -43,7 +43,8 @@ import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSim
 
 /**
  * The request of leasehold.v1.KV/Txn, which also grants leases; its txn is left encoded. `shortcut` means that the
- * client only wants to save a LeaseGrant round trip, and calls LeaseGrant instead if the request is rejected.
+ * client only wants to save a LeaseGrant round trip. The request must then act like LeaseGrant, or be rejected, upon
+ * which the client calls LeaseGrant after all.
  */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
@@ -119,7 +120,8 @@ export function kvService(api: Api): ServiceMethods {
         }),
       );
       if (!withClocks) return respond(read, ctx);
-      // The client has asked for the cluster's time. Protobuf fields may have any order, so these follow the header.
+      // The client has asked for the members' clocks, which come with the latest recovery. Protobuf fields may have any
+      // order, so these are appended to the encoded header.
       const clocks = wire.TxnResponse.encode({
         clocksMs: member.clocksMs().map(Math.round),
         recoveryRevision: member.state.scalars.get('recoveryRevision'),
@@ -165,7 +167,7 @@ export function kvService(api: Api): ServiceMethods {
       }));
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
       const response = await runTxn(parseTxn(flatTxnRequest.decode(txn), ctx), newLeases, ctx, requestBytes);
-      // For Lease/Explain, record the client of each lease that exists after the txn, as LeaseGrant does.
+      // LeaseGrant records its client for Lease/Explain, so a shortcut does that too, for each lease that now exists.
       for (const { id } of newLeases) {
         if (shortcut && member.state.lessor.slotOf(id) >= 0) {
           member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
@@ -234,7 +236,7 @@ function isSerializable(message: TxnRequest): boolean {
 /** A txn result with more responses than this counts as large without further inspection. */
 const inspectedResponsesMax = 512;
 
-/** Whether the response may contain stored keys and values, or many nested responses. */
+/** Whether the response may contain many nested responses, or stored keys and values. Large ones are in `found`. */
 function mayBeLarge(result: TxnOpResult): boolean {
   if (isPlainPut(result)) return false;
   let inspected = 0;

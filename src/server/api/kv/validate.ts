@@ -92,6 +92,7 @@ function* checkOps(message: TxnRequest, opsMax: number, depth: number, pauses: P
   }
 }
 
+/** An operation without a request gets "key not found", as in etcd. */
 function checkLeaf(op: RequestOp): void {
   if (op.request === 'requestRange' && op.requestRange) checkRange(op.requestRange);
   else if (op.request === 'requestPut' && op.requestPut) checkPut(op.requestPut);

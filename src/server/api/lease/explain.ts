@@ -2,6 +2,10 @@
  * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client
  * renews it. The members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to
  * the response. proto/leasehold/v1/lease.proto documents the fields.
+ *
+ * It has three sources. `leaseHistory` has revocations and *incidents*, such as leader changes and stalls, on a clock
+ * that starts with the member and now reads `leaseHistory.hostMs`. `leaseCallers` has the last renewal of each lease,
+ * and `lostLeases` the result of pinging its client at the expiry. These two use `member.clock`.
  */
 import { toBytes } from '../../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../../core/node/lease-history.ts';
@@ -79,7 +83,10 @@ export function explainService({ member, headers }: Api): ServiceMethods {
   };
 }
 
-/** Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. */
+/**
+ * Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. `leftMs`
+ * is at least 1, because 0 means that the leader did not respond.
+ */
 async function describeLiveLease(
   member: Member,
   id: LeaseId,
@@ -145,6 +152,7 @@ function describeRenewals(
   ctx: CallContext,
 ): Sparse<Message<'LeaseRenewals'>> | undefined {
   const nowMs = member.clock.nowMs();
+  // In the response, 0 means that there was no such event.
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
   const revokedMs = revocation ? revocationTimeMs(member.leaseHistory, revocation, nowMs) : Number.POSITIVE_INFINITY;
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
@@ -152,7 +160,8 @@ function describeRenewals(
   // The client may have tried to renew the lease after its end. Such an attempt does not count as a renewal.
   const renewal =
     lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= revokedMs ? lastAttempt : undefined);
-  // The client has returned once it responds to a ping or tries to renew the lease after its end. Infinity until then.
+  // The client has returned once it responds late to the ping, or tries to renew the lease after its end. This is the
+  // earlier of those times, or Infinity if there is neither.
   const returnedMs = Math.min(
     ...[lost?.ping.returnedMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
   );

@@ -119,7 +119,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   readonly #caller: LeaseCaller;
-  /** Copied from `#caller`, because every request reads it. */
+  /** Tells when the connection last received data. It is copied from `#caller`, because every request reads it. */
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
   /** The last permit, which may cover further requests. */
@@ -132,6 +132,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   #completedCount = 0;
   /** Set once a renewal has failed, which ends the stream. */
   #unavailableReason: UnavailableReason | undefined;
+  /** The last successful renewal, from which `isPeriodic` judges whether the next one may be delayed. */
   #previous: PreviousRenewal | undefined;
   /** The renewal that `RenewalDelay` holds for a few milliseconds, to batch it with those of other streams. */
   #delayed: Renewal | undefined;
@@ -230,6 +231,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
       if (this.#isClosed) return;
       if (denial === undefined) this.#submit(renewal);
       else {
+        // Lease/Explain reports this as the reason if the lease now expires.
         this.#caller.isRefused = true;
         this.#outgoing.fail(rpcError(toAuthError(denial)));
       }

@@ -25,8 +25,12 @@ type PingState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' 
 export type ClientState = PingState | 'refused' | 'closedOrRefused';
 
 /**
- * A ping of one connection, shared by all of its leases that expired at about the same time. It is *pending* until it
- * has a result or times out. It is *outstanding* until the client responds or its connection closes, however late.
+ * A ping of one connection, shared by all of its leases that expired at about the same time. It has two stages:
+ *
+ * 1. It is *pending* while `state` is `unknown`, for at most `pendingMsMax`, and reports wait for it. A response or a
+ *    closed connection sets the state. After `pingTimeoutMs` without either, the TCP check sets it.
+ * 2. A client that was silent may return much later. So the ping stays *outstanding*, which means that `poll` updates
+ *    it, until the client sends data or its connection closes.
  */
 export interface ClientPing {
   readonly liveness: ConnectionLiveness | undefined;
@@ -53,8 +57,8 @@ const pingTimeoutMs = 1_000;
 /** Also allows for reading the kernel's TCP state, which is sampled once a second. */
 const pendingMsMax = 3 * pingTimeoutMs;
 const pingPollMs = 50;
-/** Limits on the revocations examined per poll, and on the outstanding pings. */
 const revocationsPerPoll = 10_000;
+/** Beyond this many outstanding pings, the oldest are no longer updated, and keep the state that they have. */
 const pingsMax = 10_000;
 
 /** Whether the client's host has acknowledged all data sent on a connection; undefined if that is unknown. */
@@ -107,8 +111,8 @@ export class LostLeases {
   }
 
   /**
-   * Returns up to `countMax` expired leases that had been renewed at least once and whose pings have finished or timed
-   * out, and the number omitted. Each lease is reported once.
+   * Returns up to `countMax` expired leases that had been renewed at least once and whose pings are no longer
+   * pending, and the number omitted. Each lease is reported once.
    */
   takeDiagnosed(countMax: number): { readonly leases: readonly LostLease[]; readonly omitted: number } {
     const nowMs = this.#clock.nowMs();
@@ -116,10 +120,11 @@ export class LostLeases {
     let omitted = 0;
     this.#nextUnreported = Math.max(this.#nextUnreported, this.#nextUnexamined - revocationsMax);
     for (; this.#nextUnreported < this.#nextUnexamined; this.#nextUnreported++) {
-      const slot = this.#nextUnreported % revocationsMax;
-      // Skips what was not an expiry, and leases that no client has renewed through this member.
-      if (this.#renewals[slot]?.caller.isGrant !== false) continue;
-      if (this.#isPending(this.#pingsByRevocation[slot] as ClientPing, nowMs)) break;
+      const position = this.#nextUnreported % revocationsMax;
+      // There is no record unless the lease expired and had a client here. If it was never renewed, it is of the grant.
+      const wasRenewedHere = this.#renewals[position]?.caller.isGrant === false;
+      if (!wasRenewedHere) continue;
+      if (this.#isPending(this.#pingsByRevocation[position] as ClientPing, nowMs)) break;
       const lost = leases.length < countMax ? this.#getBySequence(this.#nextUnreported) : undefined;
       if (lost === undefined) omitted++;
       else leases.push(lost);
@@ -127,7 +132,7 @@ export class LostLeases {
     return { leases, omitted };
   }
 
-  /** Resolves when the ping has finished or timed out. */
+  /** Resolves when the ping is no longer pending. */
   async waitForPing({ ping }: LostLease): Promise<void> {
     while (this.#isPending(ping, this.#clock.nowMs())) {
       await new Promise<void>((resolve) => this.#clock.after(pingPollMs, resolve));
@@ -156,6 +161,10 @@ export class LostLeases {
     return { revocation, revokedMs, renewal, ping };
   }
 
+  /**
+   * Reuses the connection's latest ping if there is a recent one. A ping also records whether the user was removed, and
+   * that can differ between the leases of a connection, so it is reused only if that is the same.
+   */
   #startPing({ liveness, user }: LeaseCaller, nowMs: number): ClientPing {
     const latest = liveness && this.#latestPings.get(liveness);
     const isUserRemoved = this.#isRemoved(user);
@@ -206,8 +215,8 @@ export class LostLeases {
 
 /**
  * Combines the ping with what is known of the client's access. If its user was deleted, another member may have refused
- * one of its calls, upon which it gave up the lease or exited. So a client that responds counts as refused. One whose
- * connection is closed may have been refused too, or killed before that.
+ * one of its calls, upon which it gave up the lease or exited. A client that responds could otherwise have kept
+ * renewing, so it counts as refused. One whose connection is closed may have been refused too, or killed before that.
  */
 export function clientStateOf(caller: LeaseCaller, ping: ClientPing | undefined): ClientState {
   if (caller.isRefused) return 'refused';
@@ -216,7 +225,10 @@ export function clientStateOf(caller: LeaseCaller, ping: ClientPing | undefined)
   return ping.state === 'closed' ? 'closedOrRefused' : ping.state;
 }
 
-/** Converts the time of a revocation to the member's clock. `history.hostMs` corresponds to `history.monoMs`. */
+/**
+ * Converts the time of a revocation from the history's clock to the member's `HostClock`. At the node's last turn, the
+ * former read `history.hostMs` and the latter `history.monoMs`, which is undefined before the first turn.
+ */
 export function revocationTimeMs(history: LeaseHistory, { atMs }: RevocationRecord, nowMs: number): number {
   return (history.monoMs ?? nowMs) - (history.hostMs - atMs);
 }

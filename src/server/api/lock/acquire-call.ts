@@ -85,7 +85,7 @@ export class AcquireCall {
   #isWaitOver = false;
   /** This member no longer follows the log, and would not notice that the key is first. The call then fails. */
   #memberLags = false;
-  /** Whether the RPC is idle until the next call of `#wake`. */
+  /** Whether the call waits for `#wake`. Otherwise a check is under way or about to be, so `#wake` does nothing. */
   #isIdle = false;
 
   constructor(
@@ -107,7 +107,10 @@ export class AcquireCall {
     return this.#writeRevision;
   }
 
-  /** Enters the queue. If that fails, the returned promise rejects and `result` is not notified. */
+  /**
+   * Enters the queue. The write creates the key, or finds that of an earlier call with this lease, which is then
+   * rewritten. If that fails, the returned promise rejects and `result` is not notified.
+   */
   async start(): Promise<void> {
     const { name, lease, value, grantTtlMs } = this.#request;
     const prefix = queuePrefix(name);
@@ -142,7 +145,8 @@ export class AcquireCall {
 
   /**
    * Writes a key that another call wrote last, and returns its position. If the key is first, the other call may hold
-   * the lock already. A failure would now delete the key, so this call must then succeed, even if its client has gone.
+   * the lock already. This call is now the last writer, so its failure would delete the key, and take the lock from
+   * that holder. After 'first', it must therefore succeed, even if its client has gone.
    */
   async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
     const candidate = this.#candidate as Candidate;

@@ -5,6 +5,9 @@
  *
  * There are three kinds: one for the whole stream when the client requests it, a periodic one for each idle watcher
  * with `progressNotify`, and one for a Go client that waits for a lock (lock-wait.ts).
+ *
+ * The member's `WatchHub` *wakes* the watchers for which a revision has events. Each then *lags* until the stream has
+ * sent those (stream.ts). A progress response carries `hub.revision`, the last revision for which it has woken them.
  * Invariants: W2 (no event is delivered twice), W6 (progress never overtakes events).
  */
 
@@ -25,6 +28,7 @@ const retryMs = 10;
 /** The parts of `WatchStream` that are needed here. */
 interface Stream {
   readonly watchers: StreamWatchers;
+  /** Whether the client has yet to read earlier responses, so that no events are sent. */
   readonly isBlocked: boolean;
   readonly isClosed: boolean;
   send(response: Sparse<WatchResponse>): void;
@@ -38,7 +42,7 @@ export class StreamProgress {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   #isRequested = false;
-  /** The store's revision at the last create or progress request. Requested progress is never lower. */
+  /** The store's revision at the last create or progress request. A request waits until the hub has reached it. */
   #revisionMin = 0;
   /** The highest revision after which a watcher of this stream has started. */
   #startsAfterMax = 0;
@@ -130,6 +134,7 @@ export class StreamProgress {
 
   // ── periodically ──
 
+  /** Notifies the watchers that are still `quiet`. This sets that flag in each period, and an event clears it. */
   *#sendPeriodic(): Generator<void> {
     if (this.#isSendingPeriodic || this.#stream.isBlocked) return;
     this.#isSendingPeriodic = true;

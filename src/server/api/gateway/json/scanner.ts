@@ -84,7 +84,10 @@ export class JsonScanner {
     return more;
   }
 
-  /** Signals the end of the input at `length`, which may complete a last value. */
+  /**
+   * Signals the end of the input at `length`. A number ends only at the next byte, so this supplies a space. If the
+   * value is still incomplete, the result is `bad`, and its reason may be empty.
+   */
   finish(length: number): ScanResult {
     this.#step(ascii(' '));
     if (this.#state === atEnd && this.#reason === '') return this.#completeValue(length);
@@ -108,6 +111,7 @@ export class JsonScanner {
         break;
       case beginKeyOrEmpty:
         if (byte === closeBrace) {
+          // `#endValue` accepts a closing brace only after a pair, so an empty object is treated as if it had one.
           this.#stack[this.#stack.length - 1] = objectValue;
           this.#endValue(byte);
         } else this.#beginKey(byte);
