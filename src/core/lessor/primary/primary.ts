@@ -95,6 +95,8 @@ export class Primary<Key> {
   readonly #revokes = new PendingRevokes();
   /** The keys that this leader's unapplied entries may put or delete, for `#needsReadIndex`. */
   #writes = new PendingWrites();
+  /** The known leases with a deferred renewal, for `#resumeAfterWrites`. */
+  readonly #awaitingWrites = new Set<LeaseId>();
   /** Kept on every member, because a promotion starts from it. */
   readonly remainingTtls: RemainingTtls;
   #leaderState: LeaderState | undefined;
@@ -165,6 +167,7 @@ export class Primary<Key> {
     const slot = this.#table.slotOf(query.id);
     if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
       this.#queries.defer(query);
+      if (query.kind === 'keepAlive' && slot !== NO_SLOT) this.#awaitingWrites.add(query.id);
       return undefined;
     }
     if (slot === NO_SLOT) return gone;
@@ -226,9 +229,26 @@ export class Primary<Key> {
   #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
     // A lease that is unknown here may be known to its client, from a follower that has applied the grant first.
     if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
+    return this.#mayLoseLastKey(id, slot);
+  }
+
+  /** A key-bound lease ends with its last key, so a put or a delete can end it. It is safe if one key is left alone. */
+  #mayLoseLastKey(id: LeaseId, slot: number): boolean {
     if (!this.#table.isKeyBoundAt(slot)) return false;
-    // This lease ends with its last key, so a put or a delete can end it. It is safe if one key is left alone.
     return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
+  }
+
+  /**
+   * A renewal was deferred for a write to its lease's key, and that write is now applied. A long command may still lie
+   * between the write and the read index, and must not delay the renewal (L19). So it is examined again.
+   */
+  #resumeAfterWrites(): void {
+    for (const id of this.#awaitingWrites) {
+      const slot = this.#table.slotOf(id);
+      if (slot !== NO_SLOT && this.#queries.hasDeferredRenewal(id) && this.#mayLoseLastKey(id, slot)) continue;
+      this.#awaitingWrites.delete(id);
+      this.#queries.resumeRenewals(id);
+    }
   }
 
   #observeMargin(deadlineMs: LeaseTime, receiptMs: LeaseTime, grantedMs: number): void {
@@ -346,6 +366,7 @@ export class Primary<Key> {
     this.#writes = new PendingWrites();
     this.#expiredDeadlinesMs = [];
     this.#leaderState = undefined;
+    this.#awaitingWrites.clear();
     return this.#queries.takeAll().map(({ key }) => key);
   }
 
@@ -373,7 +394,7 @@ export class Primary<Key> {
   /** Starts the TTL of a new lease. */
   onGranted(slot: number, leaseMs: LeaseTime): void {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, leaseMs);
-    if (this.#queries.waiting > 0) this.#queries.onGranted(this.#table.idAt(slot));
+    if (this.#queries.waiting > 0) this.#queries.resumeRenewals(this.#table.idAt(slot));
   }
 
   /** Stops tracking a revoked or expired lease, and unblocks its queries. */
@@ -448,8 +469,10 @@ export class Primary<Key> {
 
   /** Advances the applied index at the end of a turn. The table may also reflect part of the next entry. */
   appliedTo(index: Index, leaseMs: LeaseTime): void {
+    const hasAdvanced = index > this.#applied;
     this.#applied = index;
     this.#writes.appliedTo(index);
+    if (hasAdvanced && this.#awaitingWrites.size > 0) this.#resumeAfterWrites();
     for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, leaseMs - deadlineMs));
     if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
   }

@@ -6,7 +6,7 @@
  * 2. `#queue`, until `takeReady` passes it to `Primary`, which usually responds at once.
  * 3. Otherwise `Primary` puts it back into one of two lists, and a later `takeReady` returns it again:
  *    - `#deferred`, until its read index is applied, for example because the lease is unknown and its grant may be
- *      among those entries. If that grant is applied sooner, a renewal moves on to `#unblocked`.
+ *      among those entries. If the entry that it needs is applied sooner, a renewal moves on to `#unblocked`.
  *    - `#blocked`, while a command for its lease is pending. It then moves on to `#unblocked`.
  *
  * A deferred or blocked query does not hold up `#queue`, so other leases are served meanwhile. The confirmed renewals
@@ -66,8 +66,8 @@ export class QueryQueue<Key> {
   #deferred: ReceivedQuery<Key>[] = [];
   /** The last renewal of each lease in `#deferred`. The key is the id, because an unknown lease has no slot. */
   readonly #deferredRenewals = new Map<LeaseId, ReceivedQuery<Key>>();
-  /** The leases with deferred renewals that were granted since the last `takeReady`. */
-  readonly #granted = new Set<LeaseId>();
+  /** The leases whose deferred renewals were resumed since the last `takeReady`. */
+  readonly #resumed = new Set<LeaseId>();
   #arrivals = 0;
   /** Blocked queries in order, by the lease's slot. */
   readonly #blocked = new Map<number, ReceivedQuery<Key>[]>();
@@ -111,7 +111,7 @@ export class QueryQueue<Key> {
 
   /** Takes the queries to examine: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
   takeReady(applied: Index): ReceivedQuery<Key>[] {
-    if (this.#granted.size > 0) this.#resumeGranted();
+    if (this.#resumed.size > 0) this.#moveResumed();
     const unblocked = this.#unblocked;
     if (unblocked.length === 0 && !this.hasReady(applied)) return [];
     this.#unblocked = [];
@@ -123,14 +123,14 @@ export class QueryQueue<Key> {
     return ready;
   }
 
-  /** Moves the deferred renewals of the leases in `#granted` to `#unblocked`. */
-  #resumeGranted(): void {
+  /** Moves the deferred renewals of the leases in `#resumed` to `#unblocked`. */
+  #moveResumed(): void {
     for (const query of this.#deferred.splice(0)) {
-      const isResumed = query.kind === 'keepAlive' && this.#granted.has(query.id);
+      const isResumed = query.kind === 'keepAlive' && this.#resumed.has(query.id);
       (isResumed ? this.#unblocked : this.#deferred).push(query);
     }
-    for (const id of this.#granted) this.#deferredRenewals.delete(id);
-    this.#granted.clear();
+    for (const id of this.#resumed) this.#deferredRenewals.delete(id);
+    this.#resumed.clear();
   }
 
   #takeDeferred(applied: Index): ReceivedQuery<Key>[] {
@@ -145,7 +145,7 @@ export class QueryQueue<Key> {
 
   /**
    * Whether `takeReady` has left queries because of its limit, so that another turn is needed. `#unblocked` and
-   * `#granted` need none: each turn calls `takeReady` after it has applied entries, and that takes all of them.
+   * `#resumed` need none: each turn calls `takeReady` after it has applied entries, and that takes all of them.
    */
   hasReady(applied: Index): boolean {
     const first = this.#deferred[0];
@@ -164,12 +164,12 @@ export class QueryQueue<Key> {
   }
 
   /**
-   * Resumes the renewals that were deferred because this lease was unknown. A long command may lie between the grant
-   * and their read index, and must not delay them (L19). This is safe because `Primary` examines them again like any
-   * renewal of a known lease, and holds them if an unapplied entry may end it.
+   * Resumes a lease's deferred renewals, because the grant or the write for which they waited is applied. A long
+   * command may lie between that and their read index, and must not delay them (L19). This is safe because `Primary`
+   * examines them again like any renewal, and holds them if an unapplied entry may end the lease.
    */
-  onGranted(id: LeaseId): void {
-    if (this.hasDeferredRenewal(id)) this.#granted.add(id);
+  resumeRenewals(id: LeaseId): void {
+    if (this.hasDeferredRenewal(id)) this.#resumed.add(id);
   }
 
   /** Whether a renewal of the lease is deferred: later ones must queue behind it. */
@@ -211,7 +211,7 @@ export class QueryQueue<Key> {
     this.#unconfirmed = [];
     this.#deferred = [];
     this.#deferredRenewals.clear();
-    this.#granted.clear();
+    this.#resumed.clear();
     this.#blocked.clear();
     this.#unblocked = [];
     return all;
