@@ -16,6 +16,7 @@ import type { Raft } from '../../raft/raft.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import { encodeCommand, packCommands } from '../../store/commands/codec.ts';
 import type { Command, Origin } from '../../store/commands/command.ts';
+import { skippedRevisionMax } from '../../store/mvcc/revision.ts';
 import { recoveries } from '../../store/scalars.ts';
 import type { Health } from '../health/health.ts';
 import type { NodeOptions, RevisionOptions } from '../options.ts';
@@ -86,6 +87,8 @@ export class Skips {
     let target = clockMs === undefined || staysSmall ? revision : revisionAt(clockMs, revision);
     // The lost history went on from our revision, so a clock that is not ahead of it cannot get us past that history.
     if (target <= revision && (isLoss || isNew) && !isChosen) target = revision + distanceAhead(revision, clocksMs);
+    // A skip beyond this limit would be ignored altogether, and tokens would repeat.
+    target = Math.min(target, skippedRevisionMax);
     const skip: Command = { type: 'skip', revision: Math.max(target, revision) };
     const wait = this.#recovery.planWait(machine, isNew);
     const timeMs = Math.ceil(clockMs ?? Math.max(0, ...clocksMs));

@@ -33,6 +33,11 @@ test.each([
   expect(leadAndWrite(createMember(commands, options))).toBe(expected);
 });
 
+test('a recovery close to the highest revision still moves it', () => {
+  const harness = createMember([{ type: 'skip', revision: 8e15 - 1e10 }, recover], { recoveryWaitMs: 0 });
+  expect(leadAndWrite(harness)).toBe(8e15 + 1);
+});
+
 test('a recovery without a usable clock adds a billion, and says so', () => {
   const harness = createMember([put('a', ''), recover], { wallMs: () => 0, recoveryWaitMs: 0 });
   harness.peerReport = { wallMs: 0 };
