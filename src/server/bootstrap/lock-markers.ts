@@ -60,7 +60,7 @@ export class LockMarkers implements Predecessor {
    */
   #untilMs: number;
   #writes: Promise<void> | undefined;
-  #hasDeletedOld = false;
+  #hasWritten = false;
 
   constructor(config: Config, folder = lastingTempDir()) {
     const { clusterFile, listenClientUrls, listenClientHttpUrls, listenPeerUrls } = config;
@@ -124,6 +124,8 @@ export class LockMarkers implements Predecessor {
   #extend(leftMs: number): void {
     const neededMs = Date.now() + leftMs;
     if (this.#untilMs < neededMs + marginMs / 2) this.#set(neededMs + marginMs);
+    // The time may be late enough because of another member's marker, while this member's own do not exist yet.
+    else if (!this.#hasWritten) this.#writes ??= this.#write();
   }
 
   #set(untilMs: number): void {
@@ -140,8 +142,8 @@ export class LockMarkers implements Predecessor {
       writtenMs = untilMs;
     }
     this.#writes = undefined;
-    if (!this.#hasDeletedOld) deleteOldMarkers(this.#folder).catch(() => undefined);
-    this.#hasDeletedOld = true;
+    if (!this.#hasWritten) deleteOldMarkers(this.#folder).catch(() => undefined);
+    this.#hasWritten = true;
   }
 }
 

@@ -54,6 +54,15 @@ test('a held lock is marked at once, for a successor with the same directory, po
   expect([secondsLeft({ recoveryWaitMs: 0 }), secondsLeft({ bumpRevisionIfNew: false })]).toEqual([0, 0]);
 });
 
+test("a member marks its lock also if another member's marker already lasts longer", async () => {
+  const { start, secondsLeft } = prepareMachine();
+  apply(start(elsewhere), new StateMachine(), grant(5n, 600_000), lock(5n));
+  await expect.poll(() => secondsLeft(elsewhere)).toBe(600);
+  const peers = [{ peerUrls: ['http://127.0.0.1:2380'] }, { peerUrls: ['http://127.0.0.1:4001'] }];
+  apply(start({ initialCluster: peers }), new StateMachine(), grant(6n, 100_000), lock(6n));
+  await expect.poll(() => secondsLeft({})).toBeGreaterThanOrEqual(100);
+});
+
 test('a key with a TTL, an idle session and a released lock leave no marker', async () => {
   const { folder, start, secondsLeft } = prepareMachine();
   const markers = start();
