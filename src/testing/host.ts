@@ -43,6 +43,8 @@ export class Host implements Clock {
   #paused = false;
   #suspended = false;
   #stopped = false;
+  /** Counts the calls of `stop`. */
+  #stops = 0;
   /** Earliest first. */
   #timers: PendingTimer[] = [];
   /** Approximate number of cancelled timers still in the list. */
@@ -155,8 +157,13 @@ export class Host implements Clock {
     // With `messages` first, the due timers stay in the list, and `#scheduleNextStep` runs them after the messages.
     const due = first === 'timers' ? this.#timers.filter(({ dueMs }) => dueMs <= nowMs) : [];
     this.#timers = this.#timers.slice(due.length);
-    for (const timer of due) this.timeline.after(0, () => this.receive(() => this.#run(timer)));
-    for (const callback of inbox) this.timeline.after(0, () => this.receive(callback));
+    // The process may be stopped and started before these steps run. They belong to the earlier process.
+    const stops = this.#stops;
+    for (const callback of [...due.map((timer) => () => this.#run(timer)), ...inbox]) {
+      this.timeline.after(0, () => {
+        if (this.#stops === stops) this.receive(callback);
+      });
+    }
     this.#scheduleNextStep();
   }
 
@@ -164,6 +171,7 @@ export class Host implements Clock {
   stop(): void {
     if (this.#suspended) this.#setSuspended(false);
     this.#stopped = true;
+    this.#stops++;
     this.#paused = false;
     this.#timers = [];
     this.#inbox = [];
