@@ -105,7 +105,7 @@ export class LeaseQueries {
 
   /** Requeues the queries that were not sent in `leaderTerm`, which is undefined if no leader is known. */
   onLeaderChanged(leaderTerm: Term | undefined, nowMs: ActiveTime): void {
-    this.#unsent.push(...this.#rejected.splice(0));
+    this.#unsent = this.#unsent.concat(this.#rejected.splice(0));
     for (const query of this.#pending.values()) {
       if (query.sentTerm !== 0 && query.sentTerm !== leaderTerm) this.#requeue(query, nowMs);
     }
@@ -130,7 +130,7 @@ export class LeaseQueries {
     }
     // Avoid the sort in the common case, because 100,000 queries may be waiting.
     if (unchanged && this.#rejected.length === 0) return;
-    this.#unsent.push(...this.#rejected.splice(0));
+    this.#unsent = this.#unsent.concat(this.#rejected.splice(0));
     this.#unsent = this.#unsent.filter((query) => !query.isDone);
     this.#unsent.sort((a, b) => a.seq - b.seq);
   }
