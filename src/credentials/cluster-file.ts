@@ -156,7 +156,7 @@ function parseObject(text: string, label: string): Readonly<Record<string, unkno
     if (/^\s*e[wy][\w+/=\s-]{20,}$/.test(text)) {
       throw new ClusterFileError(`${label} is encoded in base64; decode it, for example with base64 -d`);
     }
-    // The parser's message can quote the text.
+    // The parser's message can quote the text, which has secrets, so only its position is used.
     const position = /at position (\d+)/.exec((error as Error).message)?.[1];
     const where = position === undefined ? '' : ` in line ${text.slice(0, Number(position)).split('\n').length}`;
     const cause = text.trim() === '' ? 'is empty' : `is truncated, or has invalid JSON${where}`;
@@ -211,8 +211,9 @@ function parseMember(name: string, address: unknown): ListedMember {
     throw new ClusterFileError(`${JSON.stringify(name)} is not a member name; use up to 63 letters, digits, - and _`);
   }
   const text = typeof address === 'string' ? address.trim() : '';
-  const [, bracketed = text, portText = `${defaultPort}`] = /^(\[.*\]|[^:]*)(?::(\d+))?$/.exec(text) ?? [];
-  const [host, port] = [parseHostName(bracketed), Number(portText)];
+  // A bare IPv6 address does not match, and is then the host as a whole.
+  const [, hostText = text, portText = `${defaultPort}`] = /^(\[.*\]|[^:]*)(?::(\d+))?$/.exec(text) ?? [];
+  const [host, port] = [parseHostName(hostText), Number(portText)];
   if (host === undefined || port < 1 || port > 65_534) {
     const remedy =
       'write a host that the others can reach, with an optional port, such as db1.example or 10.0.0.1:2379';

@@ -85,6 +85,7 @@ export abstract class Server extends EventTarget implements AsyncDisposable {
   protected abstract stop(): Promise<void>;
 }
 
+// Wraps each method that is listed, so that it checks its arguments against this usage.
 checkMethods(Server.prototype, [`server.client({ ${clientOptions} }?)`]);
 
 /** The result of `startMember`. */

@@ -4,8 +4,11 @@
  * `peers` that the application names. `planCluster` plans a whole cluster on this machine.
  *
  * A directory that has data keeps the member list of its first start, the *stored* list. The options must fit that
- * list. A peer whose address has changed since is reached through --peer-hints, which is tried before the stored
- * address, or through --peer-dial, which replaces it.
+ * list. An address may have changed since, and the member is then reached as follows:
+ *
+ *     planned by     it advertises       the others get its new address in
+ *     `peers`        its new address     --peer-hints, besides which they also dial the address that it advertises
+ *     `planCluster`  its stored address  --peer-dial, besides which they dial nothing
  */
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
@@ -36,9 +39,12 @@ interface Peer {
   readonly name: string;
   /** Its URL in the member list, which is stored at the first start. */
   readonly listedUrl: string;
-  /** Differs if the member has moved, or if another program has since taken the port that was chosen. */
+  /** Where it listens now. That differs if it has moved, or if another program has taken its port. */
   readonly url: string;
 }
+
+/** The peer URLs of the stored list, by name. It is empty for a directory without data. */
+type StoredUrls = ReadonlyMap<string, string | undefined>;
 
 const loopback = '127.0.0.1';
 
@@ -73,22 +79,27 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   if (dataDir === undefined && all.length > 1) {
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
   }
-  // If most peers are not in the stored list, this member would stay in its old cluster while they formed a new one.
-  // Each lock could then have a holder in both.
-  const storedUrls = [...stored.values()];
-  const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
-  if (stored.size > 0 && unknownPeers.length > all.length / 2) {
-    throw invalidArgument(
-      `${dataDir} belongs to a cluster without ${unknownPeers.map((peer) => peer.name).join(' and ')}; ` +
-        'start all peers with empty directories, or restore a backup into each (docs/BACKUPS.md)',
-    );
-  }
+  if (stored.size > 0) checkSameCluster(self, all, stored, dataDir);
   const hints = all.filter((peer) => peer !== self).map((peer) => `${peer.name}=${peer.url}`);
   return await plan(self, all, options, [
     ...flags,
     `--initial-advertise-peer-urls=${self.url}`,
     ...(stored.size === 0 ? [] : [`--peer-hints=${hints.join()}`]),
   ]);
+}
+
+/**
+ * If the peers that the stored list lacks are a quorum of `all`, they could form a new cluster while this member stays
+ * in its old one. Each lock could then have a holder in both. A peer is known by either its name or its URL.
+ */
+function checkSameCluster(self: Peer, all: readonly Peer[], stored: StoredUrls, dataDir: string | undefined): void {
+  const storedUrls = [...stored.values()];
+  const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
+  if (unknownPeers.length <= all.length / 2) return;
+  throw invalidArgument(
+    `${dataDir} belongs to a cluster without ${unknownPeers.map((peer) => peer.name).join(' and ')}; ` +
+      'start all peers with empty directories, or restore a backup into each (docs/BACKUPS.md)',
+  );
 }
 
 /**
@@ -115,8 +126,10 @@ async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions,
     throw invalidArgument(`name must be one of the members in clusterFile (${names}), but is ${name ?? 'missing'}`);
   }
   if (dataDir === undefined) throw invalidArgument('a member with clusterFile needs a dataDir that outlasts restarts');
-  // A relative `dataDir` may have meant another directory at the last start.
-  const problem = await checkWorkingDirectory(dataDir, String(Object(file.json['member']).id), self.name);
+  // This refuses an empty, relative `dataDir` if it meant another directory, with data, at the last start. The ID only
+  // tells that start from those of other clusters.
+  const fileId = String(Object(file.json['member']).id);
+  const problem = await checkWorkingDirectory(dataDir, fileId, self.name);
   if (problem !== undefined) throw invalidArgument(`dataDir: ${problem}`);
   return {
     name: self.name,
@@ -144,9 +157,9 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
     throw invalidArgument(`${dataDir} has the data of a single member; use startMember, or another dataDir`);
   }
   const stored = await readPeerUrls(dataDir && join(dataDir, 'n1'));
-  const length = stored.size || (members ?? 3);
-  const contradictsStoredSize = length !== (members ?? length);
-  if (contradictsStoredSize) {
+  const length = stored.size > 0 ? stored.size : (members ?? 3);
+  const requestedLength = members ?? length;
+  if (requestedLength !== length) {
     throw invalidArgument(
       `members is ${members}, but the cluster in ${dataDir} has ${length}; omit it, or use another dataDir`,
     );
@@ -157,7 +170,8 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   const targets = all.map(({ name, url }) => ({ name, host: loopback, port: Number(new URL(url).port) }));
   const links = partitions ? await PeerLinks.between(targets, loopback) : undefined;
   const planOne = (self: Peer): Promise<MemberPlan> => {
-    // With proxies, every peer is dialed through one. Otherwise only those whose port has changed need an address.
+    // With proxies, every peer is dialed through one. Otherwise only those whose port has changed need an address, and
+    // the flag may be empty.
     const dialed =
       links === undefined
         ? all.filter((peer) => peer !== self && peer.url !== peer.listedUrl).map(({ name, url }) => `${name}=${url}`)
@@ -182,9 +196,10 @@ async function plan(
 ): Promise<MemberPlan> {
   const otherUrls = all.filter((peer) => peer !== self).map(({ url }) => url);
   const listenPeerUrls = await toListenUrls(self.url, otherUrls);
-  // Peers connect without TLS by default, so `checkPlainListener` checks where that would be. An address with a scheme
-  // is an explicit choice, and is not checked.
-  if (options.peers?.[self.name]?.includes('://') === false) checkPlainListener(options, 'peers', listenPeerUrls);
+  // A bare `host:port` in `peers` means no TLS, so it is refused without `insecure` if other machines could connect. An
+  // address with a scheme is an explicit choice.
+  const isBareAddress = options.peers?.[self.name]?.includes('://') === false;
+  if (isBareAddress) checkPlainListener(options, 'peers', listenPeerUrls);
   const clientPort = await planClientPort(options, otherUrls);
   const flags = [
     ...clientPort.flags,
@@ -197,8 +212,8 @@ async function plan(
   return { name: self.name, dataDir, flags, socketPath: clientPort.socketPath, listenPeerUrls };
 }
 
-/** Returns the stored peer URLs by name. If the directory is unusable, the member reports why. */
-async function readPeerUrls(dataDir: string | undefined): Promise<ReadonlyMap<string, string | undefined>> {
+/** An unusable directory counts as empty here. The member reports what is wrong with it. */
+async function readPeerUrls(dataDir: string | undefined): Promise<StoredUrls> {
   const existing = dataDir === undefined ? undefined : await inspectDataDir(dataPaths(dataDir)).catch(() => undefined);
   return new Map(existing?.membership?.members.map(({ name, peerUrls }) => [name, peerUrls[0]]));
 }

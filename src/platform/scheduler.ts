@@ -9,14 +9,15 @@
 import { type Linked, LinkedQueue } from '../base/collections/linked-queue.ts';
 import { stepsMsMax } from '../base/steps.ts';
 
-/** In the order in which they run. */
+/** In the order in which they run. They are for watch events, responses, the rest of large ones, and all other work. */
 const priorities = ['watch', 'request', 'bulk', 'background'] as const;
 export type Priority = (typeof priorities)[number];
 
+/** The kinds of work that use `pauseInOrder`. Each has its own order. */
 type PauseGroup = 'handshakes' | 'watchRequests' | 'metrics';
 
-/** A client's tasks run in groups of up to this many, so that their responses share a socket write. */
-const groupSizeMax = 8;
+/** Up to this many tasks of a client run in a row, so that their responses share a socket write. */
+const tasksInRowMax = 8;
 
 interface Task extends Linked<Task> {
   run(): void;
@@ -36,7 +37,12 @@ export class Scheduler {
     bulk: new Map(),
     background: new Map(),
   };
-  /** When the budget, or the running priority's share of it, ends. While it is undefined, no task is waiting. */
+  /**
+   * When the time for tasks ends. It is set exactly while `#nextIteration` is scheduled.
+   * - Undefined: the budget has not started, and no task is waiting.
+   * - During `#nextIteration`: the end of the running priority's share. The last share ends with the budget.
+   * - Otherwise: the end of the budget.
+   */
   #endMs: number | undefined;
 
   /** `defer` runs its callback in the next iteration. */
@@ -50,7 +56,8 @@ export class Scheduler {
 
   /**
    * Starts this iteration's budget, unless it has started, and returns the time at which it ends. Work that cannot wait
-   * calls this so that its time counts: before the work, or after it with its duration.
+   * calls this so that its time counts: before the work, or after it with its duration. A budget that had started needs
+   * no `spentMs`, because the work has already brought its end nearer.
    */
   startBudget(spentMs = 0): number {
     if (this.#endMs === undefined) {
@@ -60,7 +67,7 @@ export class Scheduler {
     return this.#endMs;
   }
 
-  /** Whether work that can wait should wait for a later iteration. */
+  /** Whether work that can wait should wait for a later iteration. This starts the budget if necessary. */
   isSpent(): boolean {
     return this.startBudget() <= this.#nowMs();
   }
@@ -80,14 +87,16 @@ export class Scheduler {
         }
       };
       const queue = this.#queues[priority];
-      if (!this.isSpent() && queue.size === 0 && priority !== 'bulk') return run();
+      // Even a task that must wait needs this call, which schedules the iteration that will run it.
+      const hasTime = !this.isSpent();
+      if (hasTime && queue.size === 0 && priority !== 'bulk') return run();
       const tasks = queue.get(client) ?? new LinkedQueue<Task>();
       queue.set(client, tasks);
       tasks.add({ run });
     });
   }
 
-  /** Like `run`, but never synchronously. Use it during a turn of the node, when a task must not read the state. */
+  /** Like `run`, but a microtask later. Use it during a turn of the node, whose state a task must not read midway. */
   async runSoon(priority: Priority, task: () => void, client?: string): Promise<void> {
     await undefined;
     await this.run(priority, task, client);
@@ -110,10 +119,13 @@ export class Scheduler {
   }
 
   /**
-   * Like `pause`, for work with many concurrent callers. An async function continues only after its task has returned,
-   * so `pause` would see no time pass, and release them all at once. Here the callers of a group continue one at a
-   * time, each after the microtasks and ticks that the previous one started, so that this work counts against the
-   * budget.
+   * Like `pause`, for work with many concurrent callers. The task of `pause` is empty, and the caller's work follows in
+   * a microtask. So the budget is checked for all callers before any of them has worked. With the callers A and B:
+   *
+   *     pause           check for A, check for B, A works, B works
+   *     pauseInOrder    check for A, A works, check for B, B works
+   *
+   * B waits for `nextTick`, which resolves only once no microtask is left, and so after A's work.
    */
   pauseInOrder(group: PauseGroup): Promise<void> {
     const previous = this.#lastPauses.get(group) ?? Promise.resolve();
@@ -140,7 +152,7 @@ export class Scheduler {
   #runQueue(queue: Queue): void {
     for (const [client, tasks] of queue) {
       let hasTime = true;
-      for (let count = 0; hasTime && count < groupSizeMax && !tasks.isEmpty; count++) {
+      for (let count = 0; hasTime && count < tasksInRowMax && !tasks.isEmpty; count++) {
         tasks.take()?.run();
         hasTime = !this.isSpent();
       }

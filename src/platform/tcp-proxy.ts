@@ -144,7 +144,7 @@ export class TcpProxy {
     this.#flows[direction].bytesPerSecond = bytesPerSecond;
   }
 
-  /** Cuts the connection after that many more bytes in this direction, even in the middle of a message. */
+  /** Lets that many more bytes pass in this direction, over all connections, and cuts the one that carries the last. */
   cutAfter(direction: Direction, bytes: number): void {
     this.#flows[direction].bytesUntilCut = bytes;
   }
@@ -153,6 +153,7 @@ export class TcpProxy {
   halfOpen(side: 'client' | 'target'): void {
     for (const pair of this.#pairs) {
       const [dropped, survivor] = side === 'client' ? [pair.client, pair.target] : [pair.target, pair.client];
+      // Its listener would close the survivor too.
       dropped.removeAllListeners('close');
       resetSocket(dropped);
       survivor.removeAllListeners('data');

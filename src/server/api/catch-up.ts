@@ -17,16 +17,20 @@ import type { HostClock } from './host-clock.ts';
  * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and
  *   watches and waits end.
  *
- *     from                  to          when
- *     current, isolated     checking    the member starts, or a snapshot arrives
- *     checking, behind      current     a barrier completes in time, or the member has led for `timeoutsMax.leading`
- *     checking              behind      `timeoutsMax.checking` has passed under another leader
- *     behind                checking    the member becomes the leader
- *     checking, behind      isolated    `timeoutsMax.leaderless` has passed without a leader
- *     current               isolated    broken links or a hung disk *cut the member off* (`Member.isCutOff`)
- *     current               checking    it served without a barrier because it led, and no longer leads
- *     isolated, outOfSpace  checking    it can receive the log again
- *     any                   outOfSpace  it lacks space; a corrupt member becomes `isolated` instead
+ * Until the first `begin`, the phase is `current` although the member has not served yet. It then changes as follows:
+ *
+ *     in                     from                 to          when
+ *     begin                  current, isolated    checking    the client ports open, or a snapshot arrives
+ *     update                 any                  isolated    the member is corrupt
+ *                            any                  outOfSpace  it lacks space
+ *     #updatePhase           current              isolated    broken links or a hung disk *cut it off* (`isCutOff`)
+ *                            current              checking    it no longer leads, and has had no barrier
+ *                            isolated, outOfSpace checking    it can receive the log again
+ *     #continueCatchingUp    behind               checking    it leads
+ *                            checking             current     it leads, and the phase has lasted `timeoutsMax.leading`
+ *                            checking, behind     isolated    `timeoutsMax.leaderless` has passed without a leader
+ *     #recordContact         checking             behind      `timeoutsMax.checking` has passed under another leader
+ *     #requestBarrier        all but outOfSpace   current     a barrier completes in time
  */
 export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated' | 'outOfSpace';
 
@@ -82,15 +86,16 @@ export class CatchUp {
     return this.#phase;
   }
 
+  /** Whether requests wait or are refused. An `isolated` member lets them through. */
   get isInProgress(): boolean {
-    return this.#phase === 'checking' || this.refusal !== undefined;
+    return this.#phase === 'checking' || this.#phase === 'behind' || this.#phase === 'outOfSpace';
   }
 
   /**
-   * How long the clients of this member have been looking for another one. `delayPreface` delays new connections only
-   * briefly while that time is short. It counts from when the member stopped being `current`. Keep-alive streams stay
-   * open until the member is cut off, and their clients begin to look only then, so the time starts again at that
-   * point. Infinity if the member has not served since its start.
+   * How long this member's clients have been looking for another one, which `delayPreface` asks while `isInProgress`.
+   * It is infinite if the member has not served since its start. Otherwise it counts from the later of two events:
+   * - The member stopped being `current` (`#enter`), which sends new requests away.
+   * - The member was cut off (`update`), which also ends the keep-alive streams.
    */
   get msSinceServing(): number {
     return this.#member.clock.nowMs() - (this.#lastServingMs ?? Number.NEGATIVE_INFINITY);
@@ -139,11 +144,9 @@ export class CatchUp {
   /** Call several times per election timeout. */
   update(): void {
     const { isCutOff, lacksSpace, suspendReason } = this.#member;
-    if (isCutOff && !this.#wasCutOff && this.#lastServingMs !== undefined) {
-      this.#lastServingMs = this.#member.clock.nowMs();
-    }
+    if (isCutOff && !this.#wasCutOff && this.#hasServed) this.#lastServingMs = this.#member.clock.nowMs();
     this.#wasCutOff = isCutOff;
-    // The clients of a corrupt member must see that error.
+    // The clients of a corrupt member must see that error, and `isolated` lets their requests through to it.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (lacksSpace) this.#enter('outOfSpace');
     else this.#updatePhase();
@@ -177,7 +180,13 @@ export class CatchUp {
 
   /**
    * Whether an isolated member can receive the log again. A follower with a slow link counts as cut off even while it
-   * receives the log. So a follower is unable only if its own disk hangs, or its link to the leader is broken.
+   * receives the log, so this and `#hasLeaderContact` look at the cause. Giving up needs more than staying isolated:
+   *
+   *     problem                                                    stays isolated    gives up catching up
+   *     a slow link                                                no                no
+   *     its own disk hangs                                         yes               no
+   *     `unreachable`: the leader's health reports do not arrive   yes               no
+   *     `one_way_link`: its reports do not reach the leader        yes               yes
    */
   #canCatchUp(): boolean {
     const { leader, isLeader } = this.#member.status();
@@ -189,16 +198,18 @@ export class CatchUp {
     return !isLeader && !this.#member.problems().some(preventsReplication);
   }
 
+  /** Whether a member that is catching up may still make progress under `leader`. See the table above. */
+  #hasLeaderContact(leader: MemberId): boolean {
+    const isUnheard = this.#member.problems().some(({ member, kind }) => member === leader && kind === 'one_way_link');
+    return leader !== NO_MEMBER && !isUnheard;
+  }
+
   /** Applies the time limits while no barrier has succeeded, and requests the next one. */
   #continueCatchingUp(): void {
-    const member = this.#member;
-    const { leader, isLeader } = member.status();
-    // Replication can fill a slow link, so that the member counts as cut off although it makes progress. So this does
-    // not ask `isCutOff`. It has contact with any known leader, unless that leader does not receive its messages.
-    const isUnheard = member.problems().some((problem) => problem.member === leader && problem.kind === 'one_way_link');
-    const hasContact = leader !== NO_MEMBER && !isUnheard;
+    const { leader, isLeader } = this.#member.status();
+    const hasContact = this.#hasLeaderContact(leader);
     if (isLeader) {
-      this.#lastContactMs = member.clock.nowMs();
+      this.#lastContactMs = this.#member.clock.nowMs();
       this.#enter('checking');
       if (this.#hasPassed(timeoutsMax.leading, this.#phaseSinceMs)) this.#enter('current');
     } else if (hasContact) this.#recordContact();
@@ -212,7 +223,10 @@ export class CatchUp {
     if (this.#hasPassed(timeoutsMax.checking, this.#firstContactMs)) this.#enter('behind');
   }
 
-  /** After a failure, the next `update` requests another barrier. */
+  /**
+   * After a failure, the next `update` requests another barrier. One from before a `#restart` still counts, because
+   * any barrier that completes in time shows that the member lags by less than `timeoutsMax.barrier`.
+   */
   #requestBarrier(): void {
     if (this.#isBarrierPending) return;
     this.#isBarrierPending = true;
@@ -233,6 +247,10 @@ export class CatchUp {
     );
   }
 
+  get #hasServed(): boolean {
+    return this.#lastServingMs !== undefined;
+  }
+
   #hasPassed(timeouts: number, sinceMs: number): boolean {
     return this.#member.clock.nowMs() - sinceMs >= timeouts * this.#member.options.electionTimeoutMs;
   }
@@ -240,9 +258,8 @@ export class CatchUp {
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
     this.#phaseSinceMs = this.#member.clock.nowMs();
-    // The phase is also `current` before the first `begin`, when the member has not served yet.
-    const wasCurrent = this.#phase === 'current' && this.#lastServingMs !== undefined;
-    if (wasCurrent || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
+    const wasServing = this.#phase === 'current' && this.#hasServed;
+    if (wasServing || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
     this.#phase = phase;
     for (const listener of [...this.#listeners]) listener();
   }

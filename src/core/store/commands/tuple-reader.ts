@@ -61,7 +61,8 @@ export class Cursor extends BufferView {
 
   /**
    * Returns a view of the key in [start, at). A txn often names a key twice, in a compare and in a put. If the bytes
-   * equal those of the last key, that view is returned again.
+   * equal those of the last key, that view is returned again. This saves an allocation, and lets `trySinglePut`
+   * compare the two keys with `===`.
    */
   keyFrom(start: number): Uint8Array {
     const { view, at } = this;

@@ -6,13 +6,20 @@
  *     [member, boot, seq, (caller tag, user, since), kind, …the command's fields]
  *
  * Kinds and caller tags share one range of numbers, so the fourth value, the *first tag*, tells whether a caller
- * follows. It also tells which releases can read the command (`requiredEntryFormat`), without decoding the rest.
+ * follows. It must also tell which releases can read the command (`requiredEntryFormat`). With a single caller tag, a
+ * new kind would look like an old one, and be sent to a member that cannot decode it. So there are two:
  *
- * A number is written with `int`. It is read with `int()`, or with `count()` if a negative value is malformed.
- * Decoders treat their input as untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
+ *     kinds      first tag without a caller    first tag with a caller
+ *     1 to 15    the kind                      16, `CALLER_TAG`
+ *     18 to 21   the kind                      17, `CALLER_TAG_EXTRAS`, for the entry format `withExtras`
+ *     from 22    the kind                      none, because only members propose these; it would need a third tag
  *
- * A txn can be so large that converting it at once would delay heartbeats. It therefore has a second encoder and
- * decoder for the same bytes, which can pause: `encodeTxnInSteps` and `readTxnInSteps`.
+ * Decoders treat their input as untrusted, and throw `MalformedCommand` if it is invalid. A number is written with
+ * `int`, and read with `int()`, or with `count()`, which rejects a negative one. An existing field keeps its reader,
+ * because all releases must decode identically (D4).
+ *
+ * A txn can be so large that converting it at once would delay heartbeats. The end of this file therefore has a second
+ * encoder and decoder for the same bytes, which can pause: `encodeTxnInSteps` and `readTxnInSteps`.
  */
 import { unreachable } from '../../../base/assert.ts';
 import { txnDepthMax } from '../../../base/limits.ts';
@@ -60,14 +67,15 @@ export function encodeCommand({ origin, command, caller }: OriginatedCommand): U
   const kind = KIND[commandKind(command)];
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
   if (caller !== undefined) {
-    // Kinds above the caller tags are newer than those below. They have their own tag, so the first tag shows that.
-    tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
+    const callerTag = kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG;
+    tuple.push(callerTag, text(caller.user), int(caller.since));
   }
   tuple.push(kind);
   if (command.type === 'txn' && command.encoded !== undefined) {
     // `encodeTxnInSteps` has encoded the compares and branches already. They go between the head and the leases.
-    const leases = newLeaseFields(command).map(pack);
-    return Buffer.concat([packPrefix(tuple, txnFieldCount + leases.length), command.encoded, ...leases]);
+    const leaseFields = newLeaseFields(command).map(pack);
+    const remainingFieldCount = txnFieldCount + leaseFields.length;
+    return Buffer.concat([packPrefix(tuple, remainingFieldCount), command.encoded, ...leaseFields]);
   }
   for (const field of commandFields(command)) tuple.push(field);
   return pack(tuple);
@@ -83,7 +91,7 @@ export function readCommand(cursor: Cursor, pauses: PauseCounter): OriginatedCom
     caller = { user: fields.text(), since: fields.count() };
     kind = fields.count();
   }
-  // The overhead of generators would double the time to decode a short txn.
+  // The overhead of generators would double the time to decode a short txn. `readTxn` cannot read new leases.
   if (kind === KIND.txn && cursor.end - cursor.at <= shortTxnBytes) {
     return expectEnd(cursor, fields, { origin, command: readTxn(fields, 1, pauses), caller });
   }
@@ -123,7 +131,7 @@ function commandFields(command: Command): Tuple {
       return [int64(command.id)];
     case 'put':
     case 'deleteRange':
-      // The caller has written the kind already.
+      // `encodeCommand` has written the kind already.
       return opTuple(command).slice(1);
     case 'txn':
       return [...opTuple(command).slice(1), ...newLeaseFields(command)];
@@ -225,6 +233,28 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
   }
 }
 
+function readAlarm(fields: TupleReader): Alarm {
+  const [action, member] = [fields.choice(alarmActions), fields.uint64()];
+  return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
+}
+
+function readBeginWait(fields: TupleReader): BeginWait {
+  const [locksMs, leasedKeysMs] = [fields.count(), fields.count()];
+  return { type: 'beginWait', locksMs, leasedKeysMs, isExact: fields.flags(1) === 1, timeMs: fields.count() };
+}
+
+function readChangeMember(fields: TupleReader): ChangeMember {
+  const [action, member] = [fields.choice(memberActions), fields.uint64()];
+  const peerUrls = readStrings(fields.inner());
+  // The name is optional. Unlike surplus fields of other commands, further strings are accepted, and ignored.
+  const [name] = readStrings(fields);
+  return { type: 'changeMember', action, member, peerUrls, ...(name === undefined ? {} : { name }) };
+}
+
+export function readStrings(fields: TupleReader): string[] {
+  return fields.rest((each) => each.text());
+}
+
 function readStampedLease(fields: TupleReader): StampedLease {
   return { id: fields.int64(), stamp: fields.count() };
 }
@@ -233,7 +263,7 @@ function readCheckpointedLease(fields: TupleReader): StampedLease & { readonly r
   return { id: fields.int64(), stamp: fields.count(), remainingMs: fields.int() };
 }
 
-/** Returns the extra field of a txn that grants leases. Other txns have none. */
+/** Returns one field with all the leases that the txn grants, or no field if it is not of the kind `txnWithLeases`. */
 function newLeaseFields({ leases }: Txn): Tuple[] {
   return leases === undefined ? [] : [leases.flatMap(({ id, ttlMs }) => [int64(id), int(ttlMs)])];
 }
@@ -316,20 +346,6 @@ function readRange(fields: TupleReader): Range {
   };
 }
 
-/**
- * Decodes a short txn without pausing. `depth` is 1 for the outermost. Its operations still count in `pauses`, so that
- * the caller pauses sooner afterwards.
- */
-function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
-  const compares = readCompares(fields, depth);
-  const read = (opFields: TupleReader): TxnOp => {
-    const kind = opFields.count();
-    pauses.count();
-    return kind === KIND.txn ? readTxn(opFields, depth + 1, pauses) : readOp(opFields, kind);
-  };
-  return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
-}
-
 function packFlags(bit0: boolean, bit1 = false, bit2 = false): number {
   return Number(bit0) | (Number(bit1) << 1) | (Number(bit2) << 2);
 }
@@ -345,9 +361,23 @@ function readCompare(fields: TupleReader): Compare {
   return { target, result, key: fields.key(), rangeEnd: fields.bytes(), operand: fields.scalar() };
 }
 
-function readCompares(fields: TupleReader, depth: number): Compare[] {
+function checkDepth(depth: number): void {
   if (depth > txnDepthMax) throw new MalformedCommand('txn nesting is too deep');
-  return fields.list(readCompare);
+}
+
+/**
+ * Decodes a short txn without pausing. `depth` is 1 for the outermost. Its operations still count in `pauses`, so that
+ * the next pause comes sooner.
+ */
+function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
+  checkDepth(depth);
+  const compares = fields.list(readCompare);
+  const read = (opFields: TupleReader): TxnOp => {
+    const kind = opFields.count();
+    pauses.count();
+    return kind === KIND.txn ? readTxn(opFields, depth + 1, pauses) : readOp(opFields, kind);
+  };
+  return { type: 'txn', compares, success: fields.list(read), failure: fields.list(read) };
 }
 
 /** Encodes the fields of a large txn in steps. `encodeCommand` later copies the bytes. */
@@ -364,6 +394,7 @@ export function* encodeTxnInSteps(txn: Txn, pauses: PauseCounter): Steps<Txn> {
   return { ...txn, encoded: Buffer.concat(joined.concat(parts)) };
 }
 
+/** Yields the bytes of a txn's three fields. Each `packPrefix` opens a tuple, and says how many values will follow. */
 function* txnParts({ compares, success, failure }: Txn): Generator<Uint8Array> {
   yield packPrefix([], compares.length);
   for (const compare of compares) yield pack(compareTuple(compare));
@@ -378,8 +409,10 @@ function* txnParts({ compares, success, failure }: Txn): Generator<Uint8Array> {
   }
 }
 
+/** Like `readTxn`, but may pause after each operation. It reads the compares at once; --max-txn-ops limits them. */
 function* readTxnInSteps(fields: TupleReader, depth: number, pauses: PauseCounter): Steps<Txn> {
-  const compares = readCompares(fields, depth);
+  checkDepth(depth);
+  const compares = fields.list(readCompare);
   const success = yield* readOpsInSteps(fields.inner(), depth, pauses);
   const failureFields = fields.inner();
   // An empty branch needs no generator.
@@ -398,26 +431,4 @@ function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter)
   }
   // Copy to drop the spare capacity that `push` allocates.
   return ops.slice();
-}
-
-function readAlarm(fields: TupleReader): Alarm {
-  const [action, member] = [fields.choice(alarmActions), fields.uint64()];
-  return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
-}
-
-function readBeginWait(fields: TupleReader): BeginWait {
-  const [locksMs, leasedKeysMs] = [fields.count(), fields.count()];
-  return { type: 'beginWait', locksMs, leasedKeysMs, isExact: fields.flags(1) === 1, timeMs: fields.count() };
-}
-
-function readChangeMember(fields: TupleReader): ChangeMember {
-  const [action, member] = [fields.choice(memberActions), fields.uint64()];
-  const peerUrls = readStrings(fields.inner());
-  // The name is optional. Any further strings are ignored.
-  const [name] = readStrings(fields);
-  return { type: 'changeMember', action, member, peerUrls, ...(name === undefined ? {} : { name }) };
-}
-
-export function readStrings(fields: TupleReader): string[] {
-  return fields.rest((each) => each.text());
 }

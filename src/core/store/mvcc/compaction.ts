@@ -9,6 +9,13 @@
  *
  * For example, a key was put at the revisions 3, 5 and 9. A compaction at 7 removes the first version when the sweep
  * reaches revision 5. The second stays, because it is the key's value at 7.
+ *
+ * While that sweep runs, `position` is the next change to visit, and the history is complete from `start` on:
+ *
+ *     the sweep is                     position     start
+ *     below the compacted revision     (5, 1)       (5, 1)
+ *     inside it, whose changes stay    (7, 2)       (7, 0)
+ *     finished                         undefined    (7, 0)
  * Invariants: K6 (exact reads at retained revisions), D1 (replicas have identical state), W3 (no skipped events), W9
  * (no watches below the compacted revision).
  */
@@ -46,21 +53,15 @@ export class Compaction {
     return this.#position;
   }
 
-  /**
-   * The position from which the history is complete: that of the sweep, but never after the start of the compacted
-   * revision.
-   */
+  /** The position from which the history is complete. See the table above. */
   get start(): Position {
     const compacted = { revision: Math.max(FIRST_REVISION, this.#kv.revisions.compacted), sub: 0 };
     return this.#position !== undefined && isBefore(this.#position, compacted) ? this.#position : compacted;
   }
 
-  /** Whether the sweep position, if any, refers to an existing change. */
+  /** Whether the sweep position, if any, refers to an existing change. The history never starts after it. */
   get isPositionValid(): boolean {
-    const { history } = this.#kv;
-    if (this.#position === undefined) return true;
-    const { revision, sub } = this.#position;
-    return sub < history.firstSubAt(revision) + history.changeCount(revision);
+    return this.#position === undefined || this.#position.sub < this.#endSub(this.#position.revision);
   }
 
   /** Whether all versions made obsolete by a compaction at `revision` are gone. */
@@ -81,6 +82,7 @@ export class Compaction {
     const { start } = this;
     revisions.compact(history.roundUp(revision));
     history.onCompacted();
+    // If a new store has begun with a skip, `start` is (`FIRST_REVISION`, 0), which lies in that gap.
     this.#moveTo({ revision: history.roundUp(start.revision), sub: start.sub });
     return undefined;
   }
@@ -112,48 +114,46 @@ export class Compaction {
     if (from === undefined) return undefined;
     const { history, revisions } = this.#kv;
     let [changes, bytes] = [0, 0];
-    for (
-      let { revision, sub } = from;
-      revision <= revisions.compacted;
-      revision = history.roundUp(revision + 1), sub = 0
-    ) {
-      const first = history.firstSubAt(revision);
-      const end = first + history.changeCount(revision);
-      for (let at = sub; at < end; at++) {
-        if (changes >= changesMax || bytes >= bytesMax) return { revision, sub: at };
+    let { revision, sub } = from;
+    while (revision <= revisions.compacted) {
+      for (const endSub = this.#endSub(revision); sub < endSub; sub++) {
+        if (changes >= changesMax || bytes >= bytesMax) return { revision, sub };
         changes += 1;
-        bytes += previousRecordBytes(history.keys, history.changeAt(revision, at - first));
+        bytes += previousRecordBytes(history.keys, this.#changeAt(revision, sub));
       }
+      revision = history.roundUp(revision + 1);
+      sub = 0;
     }
     return { revision: revisions.compacted + 1, sub: 0 };
   }
 
   /**
-   * Returns the lowest revision at which a new compaction would free `bytes` of the quota. The search ends early at the
-   * current revision, or after `changesMax` changes, and the result then frees less.
+   * Estimates the lowest revision at which a new compaction would free `bytes` of the quota. The result frees less if
+   * it has tombstones, which stay, or if the search ends early, at the current revision or after `changesMax` changes.
    */
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;
+    const lowestAccepted = revisions.compacted + 1;
     let [changes, freedBytes] = [0, 0];
     for (
       let revision = history.roundUp(this.start.revision);
       revision < revisions.current;
       revision = history.roundUp(revision + 1)
     ) {
-      for (let at = 0, count = history.changeCount(revision); at < count; at++) {
-        const change = history.changeAt(revision, at);
+      for (let sub = history.firstSubAt(revision), endSub = this.#endSub(revision); sub < endSub; sub++) {
+        const change = this.#changeAt(revision, sub);
         const previous = history.prevValue(change);
         if (previous !== undefined) freedBytes += quotaSize(previous);
         if (change.version === 0) freedBytes += quotaSize(change);
-        if (freedBytes >= bytes || ++changes >= changesMax) return Math.max(revision, revisions.compacted + 1);
+        if (freedBytes >= bytes || ++changes >= changesMax) return Math.max(revision, lowestAccepted);
       }
     }
     return revisions.current;
   }
 
   /**
-   * A `bump` command compacts everything and jumps to a far higher revision. No change is left to visit then, so this
-   * ends the sweep, and restarts the history at the new revision.
+   * Ends the sweep, and restarts the history at the far higher revision to which a `bump` command has jumped. That
+   * command must have compacted and swept every change. Unlike `skip`, it therefore leaves no `Gap` in the history.
    */
   skipGap(): void {
     this.#position = undefined;
@@ -172,26 +172,33 @@ export class Compaction {
     let { revision, sub } = from;
     const { history, revisions } = this.#kv;
     while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
-      // The oldest revision may have lost its first changes, so the history's change i has the sub `first + i`.
-      const count = history.changeCount(revision);
-      const first = history.firstSubAt(revision);
-      const end = revision < to.revision ? count : Math.min(count, to.sub - first);
-      for (let i = sub - first; i < end; i++) visit(history.changeAt(revision, i).slot);
-      if (end < count) return { revision, sub: first + end };
+      const endSub = this.#endSub(revision);
+      const stopSub = revision < to.revision ? endSub : Math.min(endSub, to.sub);
+      for (; sub < stopSub; sub++) visit(this.#changeAt(revision, sub).slot);
+      if (stopSub < endSub) return { revision, sub: stopSub };
       revision = history.roundUp(revision + 1);
       sub = 0;
     }
     return { revision, sub };
   }
 
+  /** Returns the `sub` after a revision's last change. */
+  #endSub(revision: number): number {
+    return this.#kv.history.firstSubAt(revision) + this.#kv.history.changeCount(revision);
+  }
+
+  /** The oldest revision may have lost its first changes, and the history numbers only those that it has. */
+  #changeAt(revision: number, sub: number): KeyVersion {
+    return this.#kv.history.changeAt(revision, sub - this.#kv.history.firstSubAt(revision));
+  }
+
   /** Counts a key's oldest versions that the changes before `position` have made obsolete. */
   #countObsolete(slot: KeySlot, position: Position): number {
     const { history, revisions } = this.#kv;
-    // `firstAfter` returns an index among the key's versions, which is also the number of versions before it.
-    const visited = history.keys.firstAfter(slot, position.revision, position.sub - 1);
+    const visited = countVersionsBefore(history.keys, slot, position.revision, position.sub);
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
-    const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
+    const countBelowCompacted = countVersionsBefore(history.keys, slot, revisions.compacted, 0);
     // The last visited version is still the key's value at `position`, unless it is a tombstone (`version` 0). Only
     // versions below the compacted revision are ever removed.
     return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
@@ -209,6 +216,11 @@ export class Compaction {
 
 /** Returns the record size of the key's previous version, which sweeping this version removes. */
 function previousRecordBytes(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
-  const before = keys.firstAfter(slot, modRevision, sub - 1);
-  return before === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, before - 1));
+  const olderCount = countVersionsBefore(keys, slot, modRevision, sub);
+  return olderCount === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, olderCount - 1));
+}
+
+/** Counts a key's versions before the position (revision, sub). That is the index of its first one from there on. */
+function countVersionsBefore(keys: KeyTable, slot: KeySlot, revision: number, sub: number): number {
+  return keys.firstAfter(slot, revision, sub - 1);
 }

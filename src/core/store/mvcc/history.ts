@@ -7,13 +7,16 @@
  * except for the gaps that `skip` commands leave. Here, revision 3 changed two keys, and a skip then moved to 900:
  *
  *     revision           2    3       900    901
+ *     sub                0    0  1    0      0
  *     #addresses         a    b  c    d      e
  *     #revisionStarts    0    1       3      4
  *     place              0    1       2      3
+ *     base               2    2       898    898
  *
- * A revision's *place* is its index in `#revisionStarts`. It is the revision minus a base, which grows at each gap:
- * here from 2 to 898. Dropping old elements changes no index. The change d is the *gap marker* that `skip.ts` writes,
- * and is recognized by its empty key.
+ * A revision's *place* in `#revisionStarts` is the revision minus a *base*, which grows at each gap. The value there is
+ * the *index* of its first change in `#addresses`. So 901 has the place 901 - 898 = 3, the index 4, and the change e.
+ * Both lists are `NumberQueue`s, in which dropping old elements advances `start`, and changes no place or index.
+ * The change d is the *gap marker* that `skip.ts` writes, and is recognized by its empty key.
  * Invariants: W3 (no skipped events), W9 (no watches below the compacted revision).
  */
 import { assert } from '../../../base/assert.ts';
@@ -35,7 +38,7 @@ const eventWeightBytes = 2_048;
 /** Up to this many changes are returned as a plain array. */
 const arrayChangesMax = 64;
 
-/** The revisions strictly between `after` and `before` never existed in this history. */
+/** The revisions strictly between `after` and `before` never existed in this history. Above, these are 3 and 900. */
 export interface Gap {
   readonly after: number;
   readonly before: number;
@@ -57,7 +60,10 @@ export class History {
   #baseRevision = FIRST_REVISION;
   /** The oldest retained revision. */
   #firstRevision = FIRST_REVISION;
-  /** The `sub` of the first retained change of `#firstRevision`. Nonzero if the state was loaded during a sweep. */
+  /**
+   * The `sub` of the first retained change of `#firstRevision`. `dropBelow` drops whole revisions, but a sweep deletes
+   * single versions from the backend. So this is nonzero only if the state was loaded in the middle of a sweep.
+   */
   #firstSub = 0;
   /** Recently created events: many watchers read the same revisions at about the same time. */
   #eventCache = new Map<number, readonly KvEvent[]>();
@@ -86,13 +92,12 @@ export class History {
     return this.revisions.compacted;
   }
 
-  /** Whether the change may follow the last one: it begins the next revision, or continues the last. */
+  /** Whether the change may follow the last one: it begins the next revision, continues the last, or ends a gap. */
   isNext({ modRevision, sub }: Change, keyLength: number): boolean {
     const newest = this.#lastRevision();
-    // Only a gap marker may leave revisions out.
-    if (keyLength === 0) return modRevision > newest && sub === 0;
-    // An empty history may begin in the middle of a revision (see `#firstSub`).
-    if (modRevision === newest + 1) return sub === (newest < this.#firstRevision ? this.#firstSub : 0);
+    if (isGapMarker(keyLength)) return modRevision > newest && sub === 0;
+    const isEmpty = newest < this.#firstRevision;
+    if (modRevision === newest + 1) return sub === (isEmpty ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
   }
 
@@ -103,13 +108,13 @@ export class History {
 
   /** Whether history holds every revision up to the current one, and none above. */
   get isComplete(): boolean {
-    return this.#lastRevision() === Math.max(this.revision, this.#firstRevision - 1);
+    return this.#lastRevision() === this.revision;
   }
 
   /** Adds the next change, in order of (revision, sub). */
   append(change: Change, keyLength: number, address: VersionAddress): void {
     assert(this.isNext(change, keyLength), 'W1, W3: changes must be appended in order, without a gap');
-    if (keyLength === 0) this.#skipTo(change.modRevision);
+    if (isGapMarker(keyLength)) this.#skipTo(change.modRevision);
     if (change.modRevision > this.#lastRevision()) this.#revisionStarts.push(this.#addresses.end);
     this.#addresses.push(address);
   }
@@ -118,8 +123,9 @@ export class History {
   restore({ addresses, startsRevision }: VersionRun, from: number, to: number): void {
     for (let at = from; at < to; at++) {
       const address = addresses[at] as VersionAddress;
+      const isFirstOfRevision = startsRevision[at] !== 0;
       if (startsRevision[at] === GAP_MARKER) this.#skipTo(this.keys.blocks.at(address).modRevision);
-      if (startsRevision[at] !== 0) this.#revisionStarts.push(this.#addresses.end);
+      if (isFirstOfRevision) this.#revisionStarts.push(this.#addresses.end);
       this.#addresses.push(address);
     }
   }
@@ -150,7 +156,10 @@ export class History {
     return gap !== undefined && revision > gap.after ? gap.before : revision;
   }
 
-  /** Goes back from an existing revision by `count` revisions, without counting those in gaps. */
+  /**
+   * Goes back from an existing revision by `count` revisions, without counting those in gaps. Above, 2 back from 901 is
+   * 899, minus the gap's 896, which gives 3. That could lie in an older gap, so the newest gap comes first.
+   */
   subtract(revision: number, count: number): number {
     let result = revision - count;
     for (const { after, before } of this.#gaps.toReversed()) {
@@ -162,7 +171,9 @@ export class History {
   /** The place in `#revisionStarts` of `roundUp(revision)`. */
   #placeOf(revision: number): number {
     const gap = this.gapFrom(revision);
-    return gap === undefined ? revision - this.#baseRevision : Math.min(revision, gap.after + 1) - gap.baseRevision;
+    if (gap === undefined) return revision - this.#baseRevision;
+    // A revision inside the gap stands for `gap.before`, whose place directly follows that of `gap.after`.
+    return revision <= gap.after ? revision - gap.baseRevision : gap.after - gap.baseRevision + 1;
   }
 
   /** Called when defragmentation has moved a version to a new address. */
@@ -176,7 +187,7 @@ export class History {
   #indexOf(revision: number): number {
     const { start, end } = this.#addresses;
     if (revision > this.#lastRevision()) return end;
-    // Only the low 32 bits of the index are stored. They suffice for its distance from `start`.
+    // Indexes only grow, and a `NumberQueue` keeps only their low 32 bits. Those suffice for the distance from `start`.
     return start + ((this.#revisionStarts.at(this.#placeOf(revision)) - start) >>> 0);
   }
 
@@ -185,7 +196,7 @@ export class History {
     return revision === this.#firstRevision ? this.#firstSub : 0;
   }
 
-  /** Number of changes of a revision: 0 for a future, skipped or swept one, and for 1 and below. */
+  /** Number of changes of a revision: 0 for a future, skipped or swept one, and below `FIRST_REVISION`. */
   changeCount(revision: number): number {
     if (revision < this.#firstRevision || revision > this.#lastRevision()) return 0;
     return this.#indexOf(revision + 1) - this.#indexOf(revision);
@@ -196,15 +207,16 @@ export class History {
     return this.#addresses.end - this.#indexOf(revision + 1);
   }
 
-  changeAt(revision: number, index: number): KeyVersion {
-    return this.keys.blocks.at(this.#addresses.at(this.#indexOf(revision) + index));
+  /** `offset` counts from the revision's first retained change. */
+  changeAt(revision: number, offset: number): KeyVersion {
+    return this.keys.blocks.at(this.#addresses.at(this.#indexOf(revision) + offset));
   }
 
   /** Returns the versions written in a revision, in `sub` order. They remain readable after a sweep. */
   versionsAt(revision: number): Sequence<KeyVersion> {
     const count = this.changeCount(revision);
     if (count === 1) return [this.changeAt(revision, 0)];
-    if (count <= arrayChangesMax) return Array.from({ length: count }, (_, index) => this.changeAt(revision, index));
+    if (count <= arrayChangesMax) return Array.from({ length: count }, (_, offset) => this.changeAt(revision, offset));
     const from = this.#indexOf(revision);
     return new VersionSlice(this.keys.blocks.all(), this.#addresses.slice(from, from + count));
   }
@@ -276,8 +288,13 @@ export class History {
     for (const { keyLength, valueLength } of changes) {
       this.#eventCacheBytes += eventWeightBytes + keyLength + valueLength;
     }
+    // The new events are cached even if they have filled the cache. They are then not counted.
     if (this.#eventCacheBytes > EVENT_CACHE_BYTES_MAX) this.clearEventCache();
     this.#eventCache.set(revision, events);
     return events;
   }
+}
+
+function isGapMarker(keyLength: number): boolean {
+  return keyLength === 0;
 }

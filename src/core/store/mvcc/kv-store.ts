@@ -195,8 +195,8 @@ export class KvStore {
   }
 
   /**
-   * A `skip` or `bump` command moves to a revision without changing a key, but the history needs a change in every
-   * revision. This adds one: a tombstone of a key that does not exist (see `skip.ts`).
+   * A `skip` or `bump` command moves to a revision without changing a key, but the history needs a change in the
+   * revision that it moves to. This adds one: a tombstone of a key that does not exist (see `skip.ts`).
    */
   addMarker(marker: VersionContent): void {
     this.records.putVersion(this.#add(this.index.seek(marker.key).newest, marker));

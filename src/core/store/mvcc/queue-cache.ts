@@ -61,8 +61,8 @@ export class Queue {
     // One txn can create several keys. A range returns those in ascending byte order even if it sorts by descending
     // revision, so the result is the first of them.
     const [chunk, at] = this.#lowerBound(last.createRevision);
-    const isOldest = this.#chunks[0]?.[0] === last;
-    return { version: this.#newestVersion(this.#chunks[chunk]?.[at]), more: !isOldest };
+    const isOnlyMatch = this.#chunks[0]?.[0] === last;
+    return { version: this.#newestVersion(this.#chunks[chunk]?.[at]), more: !isOnlyMatch };
   }
 
   onCreated(key: ByteString, slot: KeySlot, createRevision: number): void {
@@ -97,14 +97,14 @@ export class Queue {
 
   #insert(chunk: number, at: number, entry: QueueEntry): void {
     // The position after all entries is given as a chunk that does not exist. Such an entry goes into the last chunk.
-    const isLast = chunk === this.#chunks.length && chunk > 0;
-    const into = isLast ? chunk - 1 : chunk;
+    const isAfterAll = chunk === this.#chunks.length && chunk > 0;
+    const into = isAfterAll ? chunk - 1 : chunk;
     const entries = this.#chunks[into] ?? [];
     if (into === this.#chunks.length) this.#chunks.push(entries);
-    entries.splice(isLast ? entries.length : at, 0, entry);
+    entries.splice(isAfterAll ? entries.length : at, 0, entry);
     if (entries.length > chunkEntriesMax) {
       // Keys normally join at the end, so the last chunk stays full. Any other is halved, to leave room.
-      this.#chunks.splice(into + 1, 0, entries.splice(isLast ? chunkEntriesMax : chunkEntriesMax / 2));
+      this.#chunks.splice(into + 1, 0, entries.splice(isAfterAll ? chunkEntriesMax : chunkEntriesMax / 2));
     }
     this.#count += 1;
   }

@@ -3,9 +3,10 @@
  * the limit (`range-collector.ts`). The count covers all keys in the range, even those that a filter rejects.
  *
  * In general, the range is scanned page by page, and entries may be applied between the pages (see `OpenRead`). Three
- * kinds of request have a shortcut with the same result:
+ * kinds of request have a shortcut:
  *
- * 1. A request with our extension `onlyLockKeys` reads the `LockIndex`, which has the keys of all locks.
+ * 1. A request with our extension `onlyLockKeys` reads the `LockIndex`, which has the keys of all locks. Only
+ *    this shortcut differs from the scan: it counts just those keys, which the extension allows.
  * 2. A count at the current revision comes from the tree of *live* keys, those that exist now.
  * 3. A lock's *queue* is the keys under its prefix, in the order of their creation. A waiter asks for the oldest of
  *    them, or for the one before its own. `QueueCache` has those.
@@ -71,48 +72,63 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     return yield* finishSelection(range, collector, locks.length);
   }
   // Shortcut 2: the count.
-  const countLive = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
-  if (countLive === 0 || (range.countOnly && countLive !== undefined)) {
-    return { versions: [], more: false, count: countLive };
-  }
+  const liveCount = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
+  const wasLatest = liveCount !== undefined;
+  if (wasLatest && (liveCount === 0 || range.countOnly)) return onlyCount(liveCount);
   // Shortcut 3: one key of a long queue.
-  if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
-    if (index.queues.get(interval.from) === undefined && countLive <= index.queues.keysMax) {
-      // The sort in `buildQueue` yields `storeNotNeeded`, which lets a sweep remove old versions. The scan below may
-      // still need those, so that value must not reach the caller, as it would with `yield*`.
-      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true;) yield;
+  if (wasLatest && liveCount > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
+    if (index.queues.get(interval.from) === undefined && liveCount <= index.queues.keysMax) {
+      yield* holdingBackSweeps(buildQueue(kv, range, interval, revision));
     }
     // The cache reflects the current revision, which may have advanced during the previous steps.
     const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;
-    if (queue !== undefined) {
-      const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
-      if (version === undefined) return { versions: [], more, count: countLive };
-      // The cache also has keys under the prefix that are not this lock's. If a filter rejects the one found, the scan
-      // below finds the right one.
-      if (passesFilters(range, version)) return { versions: [version], more, count: countLive };
-    }
+    const selection = queue && selectFromQueue(queue, range, liveCount);
+    if (selection !== undefined) return selection;
   }
-  // The scan. It can stop once the collector has enough, but only if the count is known without it.
+  // The scan. `collector.remaining` is how many more keys it needs: at first the limit plus one, which shows `more`, or
+  // infinity if it must sort or filter all. The scan can stop at 0, but only if the count is known without it.
   let rest: Interval | undefined = interval;
   const collector = createCollector(range);
   const mayEndEarly = range.countOnly || collector.remaining < Number.POSITIVE_INFINITY;
-  const knownCount = countLive ?? (mayEndEarly ? yield* countAtRevision(kv, interval, revision) : undefined);
-  if (range.countOnly && knownCount !== undefined) return { versions: [], more: false, count: knownCount };
+  let knownCount = liveCount;
+  if (!wasLatest && mayEndEarly) knownCount = yield* countAtRevision(kv, interval, revision);
+  if (range.countOnly && knownCount !== undefined) return onlyCount(knownCount);
   const hasFilters = isFiltered(range);
-  let counted = 0;
+  let scannedCount = 0;
   while (rest !== undefined) {
     const page: Page = revisions.isLatest(revision)
       ? index.livePage(rest, Math.min(keysPerStep, collector.remaining))
       : index.pageAt(rest, revision, keysPerStep);
-    counted += page.versions.length;
+    scannedCount += page.versions.length;
     for (const version of page.versions) if (!hasFilters || passesFilters(range, version)) collector.add(version);
     rest = page.rest;
     if (knownCount !== undefined && collector.remaining <= 0) break;
     if (rest !== undefined) yield;
   }
-  const count = knownCount ?? counted;
-  if (range.countOnly) return { versions: [], more: false, count };
-  return yield* finishSelection(range, collector, count);
+  const count = knownCount ?? scannedCount;
+  return range.countOnly ? onlyCount(count) : yield* finishSelection(range, collector, count);
+}
+
+function onlyCount(count: number): Selection {
+  return { versions: [], more: false, count };
+}
+
+/**
+ * A sweep waits for an open read until that yields `storeNotNeeded`, as a long sort does. The scan may follow and need
+ * old versions, so this runs `steps` without passing that value on.
+ */
+function* holdingBackSweeps(steps: Steps<void>): Steps<void> {
+  while (steps.next().done !== true) yield;
+}
+
+/**
+ * Returns undefined if the scan must find the key. The cache has all keys under the prefix, so for the lock `a` it may
+ * find a key of the lock `a/b`, which the filter `lockNameLength` rejects.
+ */
+function selectFromQueue(queue: Queue, range: Range, count: number): Selection | undefined {
+  const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
+  if (version === undefined) return { versions: [], more, count };
+  return passesFilters(range, version) ? { versions: [version], more, count } : undefined;
 }
 
 function* finishSelection(range: Range, collector: Collector, count: number): Steps<Selection> {
@@ -125,7 +141,7 @@ function* finishSelection(range: Range, collector: Collector, count: number): St
 /**
  * Returns the interval's lock keys at the revision, or undefined if a scan must find them. The index has only the lock
  * keys that exist now. One that existed only at the revision has changed since, so the keys of all later changes are
- * examined too. That is not done while a command is partly applied (`hasPendingChanges`).
+ * examined too. That fails while a command is partly applied: the index has its changes, but `changesAfter` does not.
  */
 function findLocks({ index, history }: KvStore, interval: Interval, revision: number): KeyVersion[] | undefined {
   const { revisions } = history;
@@ -149,11 +165,12 @@ function* changesAfter(history: KvStore['history'], revision: number): Generator
 /**
  * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where
  * every page is read at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper,
- * or while a command is partly applied.
+ * or while a command is partly applied, as in `findLocks`.
  */
 function* countAtRevision(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
   const { index, history, keysPerStep } = kv;
   const { hasPendingChanges } = history.revisions;
+  // `changesAfter` fixes its last revision in this same step, so writes during the pauses affect neither.
   let count = index.countLive(interval);
   if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
   const pauses = new PauseCounter(keysPerStep);
@@ -187,11 +204,12 @@ function* buildQueue(kv: KvStore, range: Range, interval: Interval, revision: nu
 export function selectKey({ index, revisions }: KvStore, range: Range, revision: number): Selection {
   const { key } = range;
   const version = revisions.isLatest(revision) ? index.live(key) : index.valueAt(key, revision);
-  if (version === undefined) return { versions: [], more: false, count: 0 };
+  if (version === undefined) return onlyCount(0);
   const isIncluded = !range.countOnly && passesFilters(range, version);
   return { versions: isIncluded ? [version] : [], more: false, count: 1 };
 }
 
+/** Returns the first `count` versions of a collector's result. A long one, a `VersionList`, is shortened in place. */
 function truncate(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
   if (versions instanceof VersionList) versions.truncate(count);
   return Array.isArray(versions) ? versions.slice(0, count) : versions;

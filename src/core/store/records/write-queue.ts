@@ -8,6 +8,9 @@
  * - A `Chunk` has encoded records, one after another. Consecutive new versions form a pack (`RecordPack`), which the
  *   backend copies as it is.
  * - `DeferredVersions` only refers to versions in memory. It takes the new versions once the queue is very long.
+ *   Its list keeps their blocks alive, so they stay readable even if a sweep removes them from the store.
+ *
+ * No part has checksums. They are added later, to a whole pack, or to a single record by `UnsealedRecord`.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../../base/binary/buffer-view.ts';
@@ -50,16 +53,17 @@ class Chunk extends BufferView implements OpsPart {
 
   /**
    * Appends a version to the pack at the end, and returns the offset of its record. In a pack, a record has a size
-   * field before it instead of a checksum behind it. So it still takes `size` bytes, and its hashed part ends at `end`.
+   * field before it instead of a checksum behind it. Both have four bytes, so the record still takes `size` bytes.
    */
   addVersion(version: KeyVersion, size: number): number {
     const spans = this.#spans;
     const { end: at } = this;
-    const endsWithPack = spans.length > 0 && (spans[spans.length - 2] as number) < 0;
+    const endsWithPack = spans.length > 0 && this.#isPack(spans.length - 3);
     if (!endsWithPack) spans.push(at, 0, 0);
-    // The pack's negated count falls by one, and its size grows.
-    (spans[spans.length - 2] as number)--;
-    (spans[spans.length - 1] as number) += size;
+    const negatedCountIndex = spans.length - 2;
+    const packSizeIndex = spans.length - 1;
+    (spans[negatedCountIndex] as number) -= 1;
+    (spans[packSizeIndex] as number) += size;
     this.view.setUint32(at, size);
     writeVersionRecord(this, at + SIZE_BYTES, version);
     this.#advance(size);
@@ -81,12 +85,21 @@ class Chunk extends BufferView implements OpsPart {
     const spans = this.#spans;
     for (let i = 0; i < spans.length; i += 3) {
       const start = spans[i] as number;
-      const keyLength = spans[i + 1] as number;
       const size = spans[i + 2] as number;
-      if (keyLength < 0) yield new RecordPack(this, start, start + size, -keyLength);
-      else if (size > 0) yield new UnsealedRecord(this, start, keyLength, start + size);
+      if (this.#isPack(i)) {
+        const count = -(spans[i + 1] as number);
+        yield new RecordPack(this, start, start + size, count);
+        continue;
+      }
+      const keyLength = spans[i + 1] as number;
+      const isPut = size > 0;
+      if (isPut) yield new UnsealedRecord(this, start, keyLength, start + size);
       else yield { key: this.subarray(start, start + keyLength), value: undefined, freedBytes: -size };
     }
+  }
+
+  #isPack(spanIndex: number): boolean {
+    return (this.#spans[spanIndex + 1] as number) < 0;
   }
 
   #advance(size: number): void {
@@ -104,6 +117,7 @@ class DeferredVersions implements OpsPart {
   }
 
   *packed(): Generator<RecordPack> {
+    // `packVersions` yields undefined only for an undefined element, which this list does not have.
     for (const pack of packVersions(this.versions)) if (pack !== undefined) yield pack;
   }
 }
@@ -113,7 +127,7 @@ export class WriteQueue {
   #parts: OpsPart[] = [];
   /** The buffers of the last *batch*, the result of `drain`, which the backend may still be reading. */
   #inUse: Buffer[] = [];
-  /** The buffers of the batch before that, which new chunks reuse. */
+  /** The buffers of the batch before that, which has been written. New chunks reuse them. */
   #spare: Buffer[] = [];
   #pendingBytes = 0;
   /** Used to encode records that are only hashed. */
@@ -129,7 +143,8 @@ export class WriteQueue {
     this.#pendingBytes += size;
     if (this.#pendingBytes <= ENCODED_BYTES_MAX) {
       const chunk = this.#ensureChunk(size);
-      this.sum.add(chunk.bytes, chunk.addVersion(version, size), chunk.end, chunk.view);
+      const start = chunk.addVersion(version, size);
+      this.sum.add(chunk.bytes, start, chunk.end, chunk.view);
       return;
     }
     // The sum needs the record now, so it is encoded for that, and again when the backend reads it.
@@ -154,15 +169,16 @@ export class WriteQueue {
 
   /** Queues the deletion of a complete record and subtracts it from the sum. */
   removeRecord({ bytes, keyLength }: RawRecord): void {
-    this.#remove(new BufferView(bytes), keyLength, bytes.length, new RecordSum());
+    const discardedSum = new RecordSum();
+    this.#remove(new BufferView(bytes), keyLength, bytes.length, discardedSum);
   }
 
-  /** Adds a record to the sum without queueing a write. */
+  /** Adds a record to the sum without queueing a write, as for one that was loaded from the backend. */
   addToSum(record: RawRecord): void {
     this.sum.add(record.bytes, 0, hashedLength(record));
   }
 
-  /** Returns the queued operations and removes them. They are valid until the next call, which reuses their memory. */
+  /** Removes and returns the queued operations. The previous batch must have been written: this reuses its memory. */
   drain(): PackedOps {
     const drained = new PackedOps(this.#parts);
     this.#spare = this.#inUse;

@@ -126,7 +126,7 @@ export class Admission {
 
   #add(user: string, connection: unknown, address: string): Client {
     const userClients = this.#clients.get(user) ?? new Map<unknown, Client>();
-    // Connections with the same owner get one share of each queue. The user's map serves only as that identity.
+    // Connections with the same owner get one share of each queue. The user's map is used as the owner's identity.
     const owner = user === '' ? undefined : userClients;
     const client = new Client(user, address, this.#limits, owner);
     this.#clients.set(user, userClients.set(connection, client));

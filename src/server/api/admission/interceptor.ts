@@ -118,11 +118,11 @@ class PendingCall implements Task, Reply {
   start(permit: Permit, waitedMs: number): void {
     this.#permit = permit;
     this.#ctx.permit = permit;
-    if (this.#wasQueued) this.#runAfter(waitedMs);
+    if (this.#wasQueued) this.#runAfterWaiting(waitedMs);
     else this.run();
   }
 
-  #runAfter(waitedMs: number): void {
+  #runAfterWaiting(waitedMs: number): void {
     const ctx = this.#ctx;
     ctx.addBacklog?.(-this.#request.length);
     if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;

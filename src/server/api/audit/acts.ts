@@ -2,12 +2,13 @@
  * Decides which requests are administrative *acts*, which go into the audit log, and describes their objects. No
  * description has a password.
  *
- * Most methods in `acts` are always one. Deletions, transactions and revokes are not: a holder that releases its lock
+ * Most methods in `acts` are always acts. Deletions, transactions and revokes are not: a holder that releases its lock
  * sends the same request as an operator who takes it away. Our clients therefore *declare* an act, with the metadata
  * `administrativeKey`. For other clients, the member judges by whose lease the request ends.
  */
 import { decodeScheduleValue, parseJobKey } from '../../../client/listing/jobs.ts';
 import { administrativeKey, jobActs } from '../../../proto/administrative.ts';
+import { AlarmAction } from '../../../proto/generated/enums.ts';
 import { leaseOfLockKey } from '../../../proto/lock-key.ts';
 import { parseTeamUser, teamOfLease } from '../../../proto/team.ts';
 import { libraryUserAgent } from '../../../proto/user-agent.ts';
@@ -69,7 +70,8 @@ export const acts: Readonly<Record<string, Describe>> = {
   '/etcdserverpb.Maintenance/Alarm': (request) => {
     const { action, memberID, alarm } = wire.AlarmRequest.decode(request);
     const object = { member: toBigInt(memberID), alarm: ['NONE', 'NOSPACE', 'CORRUPT'][alarm] };
-    return action === 0 ? undefined : { action: action === 1 ? 'alarm activate' : 'alarm disarm', object };
+    if (action === AlarmAction.GET) return undefined;
+    return { action: action === AlarmAction.ACTIVATE ? 'alarm activate' : 'alarm disarm', object };
   },
   '/etcdserverpb.Maintenance/Defragment': always('defrag', wire.DefragmentRequest),
   '/etcdserverpb.Maintenance/Snapshot': (_request, _ctx, { state }) => ({
@@ -114,8 +116,12 @@ function ofRange({ key, rangeEnd }: { readonly key: Uint8Array; readonly rangeEn
 }
 
 /**
- * A txn is an act only if it is declared. Its first operation shows which one: a nested txn for `leasectl del`, a write
- * of a job's schedule for `client.job`, or else the deletion of a lock's key for `client.unlock`.
+ * A txn is an act only if it is declared. The value of `administrativeKey` and the first operation show which act:
+ *
+ *     sender           value               first operation on success                   action
+ *     leasectl del     'true'              a nested txn (`client/kv/around-locks.ts`)   del
+ *     client.job       one of `jobActs`    a put or deletion of the job's schedule      the value
+ *     client.unlock    'true'              the deletion of a lock's key                 unlock
  */
 function describeTxn(request: Uint8Array, ctx: CallContext): Act | undefined {
   if (ctx.metadata.get(administrativeKey) === undefined) return undefined;
@@ -144,6 +150,7 @@ function describeDataDeletion(txn: Message<'TxnRequest'>): Act | undefined {
   const parts = partsOf(txn);
   const [first, last] = [parts[0], parts.at(-1)];
   if (first === undefined || last === undefined) return undefined;
+  // The parts may be single keys. The last of them is then logged as `rangeEnd`, although it is deleted too.
   const object = ofRange({ key: first.key, rangeEnd: last.rangeEnd.length > 0 ? last.rangeEnd : last.key });
   return { action: 'del', object, hadEffect: (response) => hasDeleted(wire.TxnResponse.decode(response)) };
 }
@@ -161,6 +168,7 @@ function describeDeletion(request: Uint8Array, ctx: CallContext, member: Member)
       ? { action: 'del', object: ofRange(range), hadEffect }
       : undefined;
   }
+  // Without authentication there are no users or teams, so nothing else shows that a lock is another's.
   if (!isDeclared && !member.state.authorizer.enabled) return undefined;
   const jobAct = describeJobAct(ctx, range.key);
   if (jobAct !== undefined) return { ...jobAct, hadEffect };
@@ -171,22 +179,25 @@ function describeDeletion(request: Uint8Array, ctx: CallContext, member: Member)
   return isUnlock ? { action: 'unlock', object: ofLockKey(key), hadEffect } : undefined;
 }
 
-/** A holder's own release is no act. */
+/** The release of an HTTP lock counts as its holder's own, and is no act, unless the lock is another team's. */
 function describeRelease(request: Uint8Array, ctx: CallContext): Act | undefined {
   const { key, lease } = parseLockId(wire.ReleaseRequest.decode(request).id);
   const hadEffect = (response: Uint8Array): boolean => wire.ReleaseResponse.decode(response).released;
   return isOfOtherTeam(lease, ctx) ? { action: 'unlock', object: ofLockKey(text(key)), hadEffect } : undefined;
 }
 
+/** Describes a declared write of a job's schedule. `value` is the new schedule, and is absent for a deletion. */
 function describeJobAct(ctx: CallContext, key: Uint8Array | undefined, value?: Uint8Array): Act | undefined {
   const action = jobActs.find((each) => each === ctx.metadata.get(administrativeKey));
-  const job = action && key && parseJobKey(text(key));
-  if (action === undefined || job?.isSchedule !== true) return undefined;
-  const { pauses, request } = (value && decodeScheduleValue(value)) ?? {};
-  const { untilMs, why } = (action === 'job pause' ? pauses?.at(-1) : undefined) ?? {};
-  const { occurrence, attempt } = (action === 'job run' ? request : undefined) ?? {};
-  const until = untilMs === undefined ? undefined : new Date(untilMs).toISOString();
-  return { action, object: { job: job.namespace + job.name, until, why, occurrence, attempt } };
+  if (action === undefined || key === undefined) return undefined;
+  const job = parseJobKey(text(key));
+  if (job?.isSchedule !== true) return undefined;
+  const schedule = value && decodeScheduleValue(value);
+  const newPause = action === 'job pause' ? schedule?.pauses?.at(-1) : undefined;
+  const requestedRun = action === 'job run' ? schedule?.request : undefined;
+  const until = newPause?.untilMs === undefined ? undefined : new Date(newPause.untilMs).toISOString();
+  const { occurrence, attempt } = requestedRun ?? {};
+  return { action, object: { job: job.namespace + job.name, until, why: newPause?.why, occurrence, attempt } };
 }
 
 function ofLockKey(key: string): LogFields {
@@ -194,18 +205,21 @@ function ofLockKey(key: string): LogFields {
 }
 
 /**
- * A revoke is an act if it ends the lease of another client. Our library declares that, and the ID shows whether a
- * lease is another team's. For other clients this is a guess: a lease with keys counts as another's unless the same
- * connection granted or renewed it last.
+ * A revoke is an act if it ends the lease of another client. The first case that applies decides:
+ * 1. It is declared, or the lease's ID shows another team: it is an act.
+ * 2. It comes from our library, which would have declared it: it is none.
+ * 3. Otherwise the member guesses. A lease with keys counts as another's, unless this connection was the last to grant
+ *    or renew it here. So one that was granted and renewed only through other members counts as another's too.
  */
 function describeRevoke(request: Uint8Array, ctx: CallContext, { state, leaseCallers }: Member): Act | undefined {
   const lease = toBigInt(wire.LeaseRevokeRequest.decode(request).ID);
-  const isOthers = ctx.metadata.get(administrativeKey) !== undefined || isOfOtherTeam(lease, ctx);
-  if (!isOthers && ctx.metadata.get('user-agent')?.startsWith(libraryUserAgent) === true) return undefined;
+  const isSurelyOthers = ctx.metadata.get(administrativeKey) !== undefined || isOfOtherTeam(lease, ctx);
+  const isFromLibrary = ctx.metadata.get('user-agent')?.startsWith(libraryUserAgent) === true;
+  if (!isSurelyOthers && isFromLibrary) return undefined;
   const [newest] = state.lessor.newestKeysOf(lease, 1);
   const mayBeOthers = newest !== undefined && leaseCallers.getLastRenewal(lease)?.caller.address !== ctx.peer;
   const key = newest && Buffer.from(newest.key, 'latin1').toString();
-  return isOthers || mayBeOthers ? { action: 'lease revoke', object: { lease, key } } : undefined;
+  return isSurelyOthers || mayBeOthers ? { action: 'lease revoke', object: { lease, key } } : undefined;
 }
 
 function isOfOtherTeam(lease: bigint, { caller }: CallContext): boolean {

@@ -79,7 +79,10 @@ export class Jwt {
     return await token;
   }
 
-  /** Returns the token's user, or undefined if the token has a bad signature or is not valid now. */
+  /**
+   * Returns the token's user, or undefined if the token has a bad signature or is not valid now. Another issuer's token
+   * for an unknown user gives `permissionDenied`.
+   */
   read(users: Pick<AuthStore, 'settings' | 'user'>, token: string): Caller | 'permissionDenied' | undefined {
     let claims = this.#verified.get(token);
     if (claims === undefined) {
@@ -116,6 +119,7 @@ export class Jwt {
     // The empty name is reserved for the member itself.
     if (typeof username !== 'string' || username === '' || typeof revision !== 'number') return undefined;
     if (typeof exp !== 'number' || typeof nbf !== 'number') return undefined;
+    // Another issuer's token has no `since`. `read` does not use the resulting NaN.
     return { username, revision, since: Number(since), by, fromMs: nbf * 1_000, toMs: exp * 1_000 };
   }
 }

@@ -91,19 +91,19 @@ class BatchRunner implements Sink {
     }
     // The batch is not decoded yet, so it takes the slots of a full one. Each call returns its slot when it ends, and
     // the unused slots are returned once the calls have started.
-    const release = await slots.take(this.#ctx);
+    const releaseSlots = await slots.take(this.#ctx);
     let unusedSlots = batchCallsMax;
     const start = (): void => {
       for (const { message, call } of this.#createCalls(request, arrivedMs)) {
         unusedSlots--;
-        runCall(served(), message, call, () => release(1));
+        runCall(served(), message, call, () => releaseSlots(1));
       }
     };
     try {
       await api.member.scheduler.run('request', start, this.#ctx.peer);
     } finally {
       client.release('request_bytes', weight);
-      release(unusedSlots);
+      releaseSlots(unusedSlots);
     }
   }
 

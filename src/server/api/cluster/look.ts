@@ -50,10 +50,10 @@ export function lookService({ member, headers, metrics }: Api): ServiceMethods {
         cached = collectReports(member, metrics);
       }
       const members = await cached;
-      // These fields name other clients' addresses and users, so only root gets them.
       const { authorizer } = member.state;
       const isRoot = authorizer.checkRoot(ctx.caller) === undefined;
       const hidden = {
+        // These fields name other clients' addresses and users, so only root gets them.
         ...(isRoot ? {} : { lines: [], heaviestClients: [], fileUses: [], certificateNames: [] }),
         ...(history ? {} : { history: [] }),
       };

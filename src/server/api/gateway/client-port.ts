@@ -101,6 +101,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
  * catching up is not included: `checkCatchUp` shuts down only the connections on which it refuses a request.
  */
 function isUnavailable(member: Member): boolean {
+  // A member that is out of space keeps its connections for as long as it passes their renewals to the leader.
   if (member.catchUp.phase === 'outOfSpace' && !forwardsRenewals(member)) return true;
   return member.isCutOff || member.suspendReason !== undefined || member.isLearner;
 }
@@ -126,6 +127,7 @@ function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'rece
 /** The servers of a port without gRPC. It accepts HTTP/2 only over TLS, where ALPN may select it. */
 function createHttpServers(handler: HttpHandler, options: ClientPortOptions): ListenerOptions['servers'] {
   const http = overHttp2(handler, options.http?.requestMs);
+  // Without services, `GrpcServer` is only the HTTP/2 server.
   const http2 = new GrpcServer({}, { ...http2Options(options), receiveBytesMax: 0, streamBufferBytesMax: 0, http });
   return {
     http1: createHttp1Server(handler, options),

@@ -64,6 +64,7 @@ async function handleRequest(
     api.serve(route, request, response, connections, usableCertificate(request, options));
     return;
   }
+  // This discards the body.
   request.resume();
   if (request.method === 'OPTIONS') {
     // As in etcd, CORS preflight requests succeed for any path.

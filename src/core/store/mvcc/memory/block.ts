@@ -19,7 +19,7 @@ import { compareViews } from '../../../../base/binary/key-order.ts';
 import { defineLayout } from '../../../../base/binary/layout.ts';
 import { allocStateMemory, allocStatePages, type ByteString, readInt32LE } from '../../../../base/bytes.ts';
 
-/** The values of `lease` and `counters` equal the number of words that they add, so masking gives an offset. */
+/** `lease` and `counters` equal the number of words that they add, and `wide` is 1, so masking gives an offset. */
 export const FLAG = { wide: 1, lease: 2, counters: 4, largeValue: 8, deletion: 16, freed: 128 } as const;
 /** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause`. */
 export const CAUSE_SHIFT = 5;

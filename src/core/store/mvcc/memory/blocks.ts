@@ -202,7 +202,7 @@ export class Blocks {
 
 /**
  * An upper bound on the address space that a key's tombstone uses. A block may be closed when only three quarters full,
- * so half of the size is added. A very large tombstone takes a block, and so all of that block's addresses.
+ * which wastes up to a third of the size, and half is added. A very large tombstone takes all addresses of a block.
  */
 export function deletionBytes(keyLength: number): number {
   const bytes = tombstoneHeaderBytesMax + keyLength;
