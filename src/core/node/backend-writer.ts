@@ -113,6 +113,7 @@ export class BackendWriter {
       this.#pending.bytes >= backendFlushBytesMax ||
       nowMs - this.#writtenAtMs >= backendFlushMsMax;
     if (!due) return;
+    // The backend must never be ahead of the WAL (S1).
     if (machine.appliedIndex > this.#raft.persistedIndex) return;
     const batch = machine.takeBackendBatch();
     this.#pending.bytes = 0;
@@ -195,15 +196,15 @@ export class BackendWriter {
   }
 
   /**
-   * Returns the index after which the log is retained for lagging followers. One that is further behind than
-   * `lowestIndex` is left to get a snapshot.
+   * Returns the index after which the log is retained for lagging followers. One that lacks more than a small part of
+   * the state's size is left to get a snapshot.
    */
   #retainForLagging(tailBase: Index): Index {
     const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * retainedLogRatio);
     const lowestIndex = this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytesMin), bytesMax);
     if (lowestIndex >= tailBase) return tailBase;
     const { followers } = this.#raft.status();
-    return Math.min(tailBase, ...followers.flatMap(({ match }) => (match >= lowestIndex ? match : [])));
+    return Math.min(tailBase, ...followers.map(({ match }) => match).filter((match) => match >= lowestIndex));
   }
 
   /**

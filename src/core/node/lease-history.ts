@@ -16,8 +16,9 @@ import type { LeaseId } from '../store/commands/command.ts';
 
 /** A full history takes about 3 MB. */
 export const revocationsMax = 65_536;
+/** The list grows to twice this length before it is cut back, so that it is rarely copied. */
 const incidentsMax = 1_000;
-/** Shorter stalls are normal and are not recorded. */
+/** Shorter stalls are normal and are not recorded. A stall counts only from 250 ms into a gap between turns. */
 const stallMsMin = 100;
 const causes: readonly Revocation['cause'][] = ['expired', 'revoked', 'emptied'];
 
@@ -45,7 +46,7 @@ export type Incident =
 export class LeaseHistory {
   /** The node's time at the last turn. All times here are on this clock, which runs during stalls and freezes. */
   hostMs = 0;
-  /** The same instant on the API layer's monotonic clock, for converting times to it. Undefined before any turn. */
+  /** The same instant on the API layer's monotonic clock, for converting times to it. `Node.turn` sets it. */
   monoMs: number | undefined;
   /** The end of the log when the state was loaded. Entries up to it are replayed, so their true times are unknown. */
   #replayedTo: Index | undefined;

@@ -18,7 +18,10 @@
  * 6. Flush the applied state to the backend if that is due.
  *
  * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and
- * lease renewals are served (L19).
+ * lease renewals are served.
+ *
+ * The host sends a `tick` input at least every 50 ms. `Health` sees each. Every `ticksPerRaftTick` of them make one
+ * *Raft tick*, which is the heartbeat interval, and drives all other periodic work.
  *
  * Every write, such as a lease grant, passes through these methods:
  *
@@ -36,6 +39,10 @@
  * - `corruption/`: detection and repair of diverged state.
  * - `health/`: detection of slow disks and partial network failures.
  * - `space/`: the quota, and the reactions to a full disk or low memory.
+ * - `enrollment/`: how a process without data becomes a member, before it has a node.
+ *
+ * Invariants: L3 (only confirmed leaders expire leases), L19 (unrelated entries never delay renewals), R11 (snapshots
+ * are installed atomically), A1 (roles limit access).
  */
 
 import { unreachable } from '../../base/assert.ts';
@@ -104,18 +111,26 @@ export class Node {
   readonly #backendWriter: BackendWriter;
   readonly #installer: SnapshotInstaller;
   readonly #proposer: Proposer;
+  /** Begins each term by raising the revision to the clock, so that fencing tokens rise even if history was lost. */
   readonly #skips: Skips;
+  /** Delivers the leader's responses to renewals and time-to-live queries, to local clients and to followers. */
   readonly #leaseResponder: LeaseResponder;
+  /** Decodes the commands in peers' messages, the large ones over several turns. */
   readonly #decoder = new CommandDecoder(
     (key) => this.#machine.valueBytes(key),
     (from, reason) => this.raft.reportInvalid('malformed', from, reason),
   );
+  /** Runs `#applyEntry` for the committed entries, a bounded amount per turn. It is `busy` while any are left. */
   readonly #applier: Applier;
+  /** Also decides whether clients are served at all, since that needs a state that is both present and valid. */
   readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
   readonly space: Space;
+  /** Times the wait for old locks after history was lost, as in a restore from a backup or a forced start. */
   readonly recovery: Recovery;
+  /** Remembers how recent leases ended, so that the API can explain it. */
   readonly leaseHistory = new LeaseHistory();
+  /** A snapshot replaces these two together (`#replaceMachine`). */
   #leaderTasks: LeaderTasks;
   #machine: StateMachine;
   readonly queue = new InputQueue();
@@ -147,6 +162,7 @@ export class Node {
       this.#backendWriter,
       options.memoryCheck,
     );
+    // A member without its state gives clients the error `noLeader`, so that they try another.
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
     if (restored.hasDiverged === true) this.corruptionChecker.halt();
     this.health = new Health(options, raft, ports, this.#clock, () => ({
@@ -180,6 +196,7 @@ export class Node {
    */
   get mayApplySoon(): boolean {
     if (this.#applier.busy) return false;
+    // Any queued input other than a tick may bring or commit an entry.
     return this.#machine.appliedIndex < this.raft.expectedCommit || this.queue.hasMoreThanTicks;
   }
 
@@ -193,7 +210,7 @@ export class Node {
     const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
-    // A large message from a peer is decoded over several turns.
+    // Without an argument, `decode` continues with a large message from an earlier turn.
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
     if (this.#applier.busy) this.#turnDuringLongCommand(nowMs);
     else this.#turnBetweenEntries(nowMs);
@@ -203,11 +220,16 @@ export class Node {
   #turnBetweenEntries(nowMs: ActiveTime): void {
     this.#handleInputs(this.queue.take(), nowMs);
     this.#submit(nowMs);
+    this.#proposer.membershipChanges.advance(this.#machine);
+    // A snapshot can be installed only while no WAL write is in flight. Under steady load, `takeReady` starts the next
+    // write in the turn in which the last one ends, so this is the only moment between the two.
+    this.#installer.proceed(this.#machine, this.#backendWriter.writing);
     const ready = this.raft.takeReady();
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
-    this.#finishTurn(ready !== undefined && ready.committed.length > 0, nowMs);
+    const didApply = ready !== undefined && ready.committed.length > 0;
+    this.#finishTurn(didApply, nowMs);
   }
 
   /**
@@ -216,16 +238,20 @@ export class Node {
    */
   #turnDuringLongCommand(nowMs: ActiveTime): void {
     this.#handleInputs(this.queue.takeStateless(), nowMs);
+    // No lease can expire yet. But the search is bounded per turn, and would fall behind if it paused too.
     this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
     this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
-    const ready = this.raft.takeReady(false);
+    const ready = this.raft.takeReady(/* mayApply */ false);
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
-    this.#finishTurn(true, nowMs);
+    this.#finishTurn(/* didApply */ true, nowMs);
   }
 
-  /** Handles the inputs and any change of leader, and requests one round for the new reads and lease queries. */
+  /**
+   * Handles the inputs, and requests one round for the new reads and lease queries. Each step needs those before it: an
+   * invalid message can halt this member, a halt or any input can end its leadership, and only a leader is promoted.
+   */
   #handleInputs(inputs: readonly Input[], nowMs: ActiveTime): void {
     for (const input of inputs) this.#handleInput(input, nowMs);
     this.corruptionChecker.handleInvalidMessages(nowMs);
@@ -245,24 +271,19 @@ export class Node {
     }
   }
 
-  /** Proposes the waiting commands, or forwards them to the leader. */
+  /** Forwards the waiting commands to the leader or, on the leader, proposes those for which there is space. */
   #submit(nowMs: ActiveTime): void {
     const { leaderTerm, hasLatestState } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
       this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.hasRoomFor(command, hasLatestState));
-      // A term may have to begin with a `skip` command, which raises the revision. Nothing is proposed until it has.
-      if (this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting)) {
-        this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
-      }
+      // If a `skip` command is due, no other command may enter the log before it. This proposes it as soon as possible.
+      const mayPropose = this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting);
+      if (mayPropose) this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
       // A client that frees space through a follower can have its response before the leader has committed the delete.
       // Near the quota, the leader would then reject its next write for lack of that space. So it commits first.
       if (this.space.isNearQuota) this.raft.requireLeaderCommit();
     }
-    this.#proposer.membershipChanges.advance(this.#machine);
-    // A snapshot can be installed only while no WAL write is in flight. Under steady load, `takeReady` starts the next
-    // write in the turn in which the last one ends, so this is the only moment between the two.
-    this.#installer.proceed(this.#machine, this.#backendWriter.writing);
   }
 
   /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
@@ -298,12 +319,15 @@ export class Node {
     const decoded = this.#decoder.takeCached(entry);
     const applied = yield* machine.applyInSteps(entry, leaderTasks.observer, decoded);
     const { nowMs } = this.#clock;
+    // The clock advances only between turns.
+    const tookSeveralTurns = nowMs > startMs;
     this.options.observe?.(entry, applied);
     this.corruptionChecker.onEntryApplied(machine);
+    // A command that was sent in an earlier term and is still waiting can now never be applied.
     if (entry.term > termBefore) proposals.onTermApplied(entry.term, nowMs);
     for (const { origin, command, outcome } of applied) {
-      // The clock advances only between turns, so a later time shows that the entry took several.
-      leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
+      // This comes before `resolve` responds to the client, because it may restart the TTL of a new lease.
+      leaderTasks.onCommandApplied(command, outcome.ok && tookSeveralTurns);
       this.#proposer.onCommandApplied(origin);
       proposals.resolve(origin, outcome);
       if (!outcome.ok) continue;
@@ -311,6 +335,7 @@ export class Node {
       this.recovery.onCommandApplied(command, machine);
     }
     if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
+    // The promotion depends on what `recovery` has just seen. The watchers come last, because they can take more turns.
     leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
     yield* this.watchHub.advanceInSteps();
   }
@@ -453,6 +478,7 @@ export class Node {
         // A follower authorizes its queries by its own state. One that gets no entries may have missed that
         // authentication was enabled, and would let anyone renew a lease. So its queries are dropped (A1).
         if (this.#machine.users.enabled && this.raft.isReplicationPaused(message.from)) break;
+        // These queries can reach the primary at once, and an earlier input of this turn may have ended its term.
         this.#syncLeadership(nowMs);
         this.#leaderTasks.receiveQueries(message, this.#ports);
         break;
@@ -496,11 +522,15 @@ export class Node {
     this.#clients.expire(nowMs, this.raft, this.#machine);
   }
 
-  /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
+  /**
+   * Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. Forwarded commands are
+   * valid for one term's leader only, so they are dropped, even if this member leads the new term too.
+   */
   #syncLeadership(nowMs: ActiveTime): void {
     this.#syncRole(nowMs);
     if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
-    if (this.#clients.syncLeader(this.raft, nowMs)) this.#proposer.forwards.clear();
+    const hasTermOrLeaderChanged = this.#clients.syncLeader(this.raft, nowMs);
+    if (hasTermOrLeaderChanged) this.#proposer.forwards.clear();
   }
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
@@ -529,6 +559,8 @@ export class Node {
 
   /** Frees the state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
   #dropStateForSnapshot(index: Index, nowMs: ActiveTime): void {
+    // A leader needs its state, and Raft would not install the snapshot on a member that has halted or is as far. The
+    // state is then kept, and the snapshot is loaded beside it as usual.
     if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
     this.corruptionChecker.suspend('noLeader');
     this.#replaceMachine(new StateMachine(), nowMs);

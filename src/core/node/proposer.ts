@@ -173,8 +173,12 @@ export class Proposer {
         break;
       }
       const { command: first, encoded } = items[consumed] as OutgoingCommand;
-      if (first.type === 'changeMember') this.membershipChanges.enqueue(first, encoded);
-      if (first.type === 'changeMember' || this.membershipChanges.rejectIfUnsupported(first, encoded)) {
+      if (first.type === 'changeMember') {
+        this.membershipChanges.enqueue(first, encoded);
+        consumed++;
+        continue;
+      }
+      if (this.membershipChanges.rejectIfUnsupported(first, encoded)) {
         consumed++;
         continue;
       }
@@ -193,7 +197,8 @@ export class Proposer {
 
   /**
    * Returns as many items from `start` on as fit in one entry or message, and at least one. Callers check only the
-   * first item for whether every member can decode it, so an item that needs that check begins a new batch.
+   * first item for whether it is a membership change and whether every member can decode it. So an item that needs
+   * either check begins a new batch.
    */
   #nextBatch<T extends OutgoingCommand>(items: readonly T[], start: number, bytesMax: number): readonly T[] {
     let bytes = 0;

@@ -1,8 +1,19 @@
 /**
  * Leader election with pre-vote. A member votes once per term, and only for an up-to-date log (Raft thesis §3.4,
  * §3.6.1, §9.6). A follower with an active leader ignores vote requests (§4.2.3), except during a leadership transfer.
- * A candidate requests and counts votes only once its own vote is durable. A broken connection to the leader starts a
- * pre-vote immediately (docs/internals/raft.md#elections).
+ * A candidate requests and counts votes only once its own vote is durable.
+ *
+ * A pre-vote changes no term. A member in term 5 asks for term 6. A grant echoes that 6, which tells it from a grant
+ * for an earlier term. A rejection has the responder's own term, so that a member that is behind adopts it.
+ *
+ * A broken connection to the leader starts a pre-vote immediately (docs/internals/raft.md#elections). After a crash,
+ * all followers thus begin together, and would split the vote. So when a pre-candidate receives another's pre-vote:
+ *
+ *     the sender's log is                reply    own pre-vote
+ *     newer, or equal with a higher ID   grant    abandoned (`shouldYieldTo`)
+ *     equal with a lower ID              grant    continues
+ *     older                              reject   sent to that member again, unless it has responded
+ *
  * Invariants: R1 (one leader per term), R4 (leaders have all committed entries), R6 (persist before sending),
  * R10 (quorums use the latest configuration), V1 (a quorum elects a leader), V5 (simultaneous candidates do not block
  * an election), V11 (quick failover after a broken connection).
@@ -51,22 +62,27 @@ export function handlePreVote(raft: RaftState, message: PreVote): void {
   if (granted && shouldYieldTo(raft, message)) yieldCampaign(raft);
   const term = granted ? message.term : raft.term;
   raft.send({ type: 'preVoteReply', from: raft.id, to: message.from, term, granted });
-  // The sender's log is older than ours. The sender may have ignored our pre-vote while it still had a leader, so
-  // repeat the pre-vote.
-  const unanswered = raft.role === 'preCandidate' && raft.votes?.has(message.from) === false;
-  if (!granted && message.term === raft.term + 1 && unanswered) sendPreVote(raft, message.from);
+  // If the sender asks for the same term as we would, only its log can be the cause of a rejection.
+  const hasOlderLog = !granted && message.term === raft.term + 1;
+  const isReplyMissing = raft.role === 'preCandidate' && raft.votes?.has(message.from) === false;
+  if (hasOlderLog && isReplyMissing) {
+    // The sender may have ignored our pre-vote while it still had a leader. Its own shows that it has none now.
+    sendPreVote(raft, message.from);
+  }
 }
 
 export function handlePreVoteReply(raft: RaftState, message: PreVoteReply): void {
   const { votes } = raft;
   if (raft.role !== 'preCandidate' || votes === undefined) return;
-  if (message.granted && message.term !== raft.term + 1) return;
+  const isGrantForOtherTerm = message.granted && message.term !== raft.term + 1;
+  if (isGrantForOtherTerm) return;
   if (!votes.has(message.from)) votes.set(message.from, message.granted);
   tallyVotes(raft);
 }
 
 /** Handles a vote request. `Raft.step` has already adopted its term. */
 export function handleVote(raft: RaftState, message: Vote): void {
+  // If this term has a leader already, its election is over, even for a member that has not voted in it.
   const canVote = raft.vote === NO_MEMBER && raft.leader === NO_MEMBER;
   const granted = (raft.vote === message.from || canVote) && isElectable(raft, message);
   if (granted) {
@@ -79,8 +95,8 @@ export function handleVote(raft: RaftState, message: Vote): void {
 export function handleVoteReply(raft: RaftState, message: VoteReply): void {
   const { votes } = raft;
   if (raft.role !== 'candidate' || votes === undefined) return;
-  // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of
-  // an older term.
+  // Our requests leave only once our own vote is durable, so an earlier reply cannot be for this election. It may still
+  // have this term: a member rejects a late request of an older term with its own term (`respondToStaleTerm`).
   if (!raft.hardStateDurable) {
     if (message.granted) raft.dropInvalid('malformed', message.from, 'an unsolicited vote');
     return;
@@ -136,18 +152,20 @@ function campaignSoon(raft: RaftState): void {
 }
 
 /**
- * Breaks the tie between simultaneous pre-votes, which would otherwise all succeed and split the vote. The member with
- * the older log yields or, if the logs are equal, the one with the lower id.
+ * Breaks the tie between simultaneous pre-votes, as in the header. Call it only for a granted pre-vote, whose log is
+ * not older than ours. A log that differs is then newer.
  */
 function shouldYieldTo(raft: RaftState, { from, lastIndex, lastTerm }: PreVote): boolean {
   if (raft.role !== 'preCandidate') return false;
-  return lastTerm !== raft.log.lastTerm || lastIndex !== raft.log.lastIndex || from > raft.id;
+  const hasNewerLog = lastTerm !== raft.log.lastTerm || lastIndex !== raft.log.lastIndex;
+  return hasNewerLog || from > raft.id;
 }
 
-/** Abandons the pre-vote, and retries after at least one full tick in case the other member fails too. */
+/** Abandons the pre-vote, and retries soon in case the other member fails too. */
 function yieldCampaign(raft: RaftState): void {
   raft.becomeFollower(raft.term, NO_MEMBER);
   campaignSoon(raft);
+  // The next tick may be only a moment away, so one more gives the other member at least a full tick.
   raft.randomizedElectionTimeout++;
 }
 
@@ -161,8 +179,10 @@ function becomeCandidate(raft: RaftState, campaign: 'election' | 'transfer'): vo
   raft.resetElectionTimer();
   const { lastIndex, lastTerm } = raft.log;
   const { id: from, term } = raft;
+  // A request claims that we have the log up to `lastIndex`, so it waits until that is on disk too.
+  const requiredIndex = lastIndex;
   for (const to of otherVoters(raft)) {
-    raft.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex);
+    raft.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, requiredIndex);
   }
 }
 

@@ -4,12 +4,20 @@
  * itself only up to its last durable entry. Only entries of the current term are committed by counting replicas; older
  * ones are committed with them (Raft thesis §3.6.2).
  *
- * Each follower has a `Progress`. Its `state` says how it gets entries, and its `stream` how far a snapshot is:
+ * Each follower has a `Progress`. Its `state` says how it gets entries:
+ *
+ *     probe       one append at a time, going back after each rejection, until one is accepted
+ *     replicate   the logs match, so appends are pipelined; a rejection or a broken connection leads back to `probe`
+ *     snapshot    none, because the entries that it needs are compacted
+ *
+ * Its `stream` says how far a snapshot is:
  *
  *     none → wanted         it needs compacted entries (state `snapshot`), or has lost its state (`needsSnapshot`)
  *     wanted → inFlight     `takeSnapshotsWanted` asks the node to send one
  *     inFlight → settling   `reportSnapshot` begins a pause, for the installation or before a retry
  *     settling → none       the pause ends, or the follower's log matches again
+ *     wanted → none         a reply shows that it needs none after all
+ *     inFlight → none       the same, but only once `reportSnapshot` is called
  *
  * Invariants: R2 (a leader never overwrites its entries), R7 (committed entries are durable), R8 (only entries of the
  * current term are counted), R9 (replication never regresses), R10 (quorums use the latest configuration), R12 (a
@@ -85,6 +93,7 @@ function switchToConfig(raft: RaftState, leadership: Leadership, before: Configu
   const { configuration, log } = raft;
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
   assert(isVoter(configuration, raft.id), 'R15: a leader must transfer leadership before it is removed');
+  // A configuration changes what a quorum is, so no follower may commit ahead of the leader until it is committed.
   leadership.leaderCommitIndex = log.lastIndex;
   const peerIds = raft.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
@@ -115,7 +124,8 @@ export function tickLeader(raft: RaftState, leadership: Leadership): void {
   tickTransfer(raft, leadership);
   if (++leadership.heartbeatElapsed < raft.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;
-  // The heartbeats repeat the round in flight under a new number. Replies to its earlier numbers still count.
+  // These heartbeats also serve the round in flight, in case its own were lost. The new number does not restart it: a
+  // reply counts if it echoes `round.number` or any later one.
   if (leadership.round !== undefined) leadership.newestRound++;
   for (const [member, progress] of leadership.followers) {
     sendHeartbeat(raft, leadership, member, progress);
@@ -124,6 +134,7 @@ export function tickLeader(raft: RaftState, leadership: Leadership): void {
   maybeSendTimeoutNow(raft);
 }
 
+/** `message.match` is how far the logs match if the append was accepted, and otherwise that append's `prevIndex`. */
 export function handleAppendReply(raft: RaftState, leadership: Leadership, message: AppendReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
@@ -133,22 +144,31 @@ export function handleAppendReply(raft: RaftState, leadership: Leadership, messa
   }
   recordReply(progress, message.needsSnapshot);
   receiveAck(raft, message.from, message.round);
-  if (!message.accepted) {
-    const probeIndex = raft.log.findConflictByTerm(message.hintIndex, message.hintTerm);
-    // The logs seem to match up to `probeIndex`. But after a loss of data, two different entries can have the same
-    // index and term. So that entry is sent again, unless it is compacted, and the follower compares it (R17).
-    const rejectedIndex = message.match;
-    const resendFrom = probeIndex > raft.log.base.index ? probeIndex : probeIndex + 1;
-    progress.maybeDecrTo(rejectedIndex, resendFrom);
-    return;
-  }
-  const advanced = progress.maybeUpdate(message.match);
+  if (message.accepted) handleAccepted(raft, leadership, progress, message.match);
+  else handleRejected(raft, progress, message);
+}
+
+/**
+ * Probes again where the follower's hint suggests that the logs match. But if members have lost their data, as in a
+ * restore from a backup, two different entries can have the same index and term. So the last entry that seems to match
+ * is sent again, and the follower compares it (R17).
+ */
+function handleRejected(raft: RaftState, progress: Progress, message: AppendReply): void {
+  const { match: rejectedIndex, hintIndex, hintTerm } = message;
+  const likelyMatch = raft.log.findConflictByTerm(hintIndex, hintTerm);
+  // A compacted entry cannot be sent. If the one after it is compacted too, `maybeSendAppend` requests a snapshot.
+  const isCompacted = likelyMatch <= raft.log.base.index;
+  progress.maybeDecrTo(rejectedIndex, isCompacted ? likelyMatch + 1 : likelyMatch);
+}
+
+function handleAccepted(raft: RaftState, leadership: Leadership, progress: Progress, match: Index): void {
+  const advanced = progress.maybeUpdate(match);
   // The reply is not outdated, and the entries after it are still in the log, so pipelining can begin.
-  const logsMatch = message.match === progress.match && message.match >= raft.log.base.index;
+  const logsMatch = match === progress.match && match >= raft.log.base.index;
   if (progress.state !== 'replicate' && logsMatch) {
     if (progress.state === 'snapshot') progress.clearSnapshotRequest();
     progress.becomeReplicate();
-    // A restart loses the age of the lease checkpoints, so `LeaderTasks` repeats them when this count changes (L7).
+    // Raft only counts the followers that may have restarted. The node then repeats what they would have forgotten.
     if (progress.wasAbsent) leadership.rejoinCount++;
     progress.wasAbsent = false;
   }
@@ -169,10 +189,14 @@ export function handleHeartbeatReply(raft: RaftState, leadership: Leadership, me
   receiveAck(raft, message.from, message.round);
   if (!progress.hasUnacknowledged || progress.stalledIntervals === 0) return;
   progress.stalledIntervals = 0;
-  if (progress.state === 'probe') progress.paused = false;
-  // The follower accepts this empty append if all earlier ones arrived. Otherwise its rejection shows where to
-  // continue.
-  else if (raft.log.term(progress.next - 1) !== undefined) sendAppend(raft, leadership, message.from, progress, []);
+  if (progress.state === 'probe') {
+    progress.paused = false;
+    return;
+  }
+  // An append names the entry before it. If that is compacted, `maybeSendAppend` requests a snapshot instead.
+  if (raft.log.term(progress.next - 1) === undefined) return;
+  // The follower accepts this empty append if all earlier ones arrived. Otherwise its rejection shows where to resume.
+  sendAppend(raft, leadership, message.from, progress, []);
 }
 
 /**
@@ -218,9 +242,12 @@ export function takeSnapshotsWanted(raft: RaftState, leadership: Leadership): Me
 export function reportSnapshot(raft: RaftState, to: MemberId, index: Index, ok: boolean): void {
   const progress = raft.leadership?.followers.get(to);
   if (progress === undefined || progress.stream !== 'inFlight') return;
-  if (progress.state !== 'snapshot' && !progress.needsSnapshot) progress.stream = 'none';
+  const isStillNeeded = progress.state === 'snapshot' || progress.needsSnapshot;
+  // The next tick may be only a moment away, so a whole interval takes one more.
+  const retryTicks = raft.heartbeatTicks + 1;
+  if (!isStillNeeded) progress.stream = 'none';
   else if (ok) progress.finishStream(index, raft.electionTicks);
-  else progress.finishStream(0, raft.heartbeatTicks + 1);
+  else progress.finishStream(0, retryTicks);
 }
 
 /** Commits the highest own-term index that a quorum has on disk (R7, R8). */
@@ -232,7 +259,7 @@ export function maybeCommit(raft: RaftState, leadership: Leadership): void {
   raft.commitTo(index);
 }
 
-/** A follower that was silent for more than this many ticks may have restarted. */
+/** The node has a heartbeat sent on every tick. A follower that was silent for more ticks may have restarted. */
 const absentTicks = 2;
 
 /** Records that the follower is alive, and requests or withdraws a snapshot according to its reply. */
@@ -260,7 +287,10 @@ export function broadcastAppend(raft: RaftState, leadership: Leadership): void {
   }
 }
 
-/** Only an append of one huge entry exceeds this. A probe omits such an entry until the follower has responded. */
+/**
+ * Only an append of one huge entry exceeds this. A probe is then sent empty, and the entry follows once a probe is
+ * accepted. The bound derives from the default size of an append, whatever the option `raft.appendBytesMax` is.
+ */
 const probeBytesMax = 2 * appendBytesMax;
 
 function maybeSendAppend(raft: RaftState, leadership: Leadership, member: MemberId, progress: Progress): void {

@@ -108,9 +108,9 @@ export class RaftLog {
   /** The lowest index followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
     const lowest = Math.max(0, this.#entries.length - entriesMax);
+    if (this.#bytes <= bytesMax) return this.#base.index + lowest;
     let bytes = 0;
-    // If the whole log is within `bytesMax`, only the count limits the tail, and the loop is skipped.
-    for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {
+    for (let i = this.#entries.length; i > lowest; i--) {
       bytes += (this.#entries[i - 1] as Entry).payload.length;
       if (bytes > bytesMax) return this.#base.index + i;
     }
@@ -165,6 +165,7 @@ export class RaftLog {
     this.#base = base;
     this.#entries = kept;
     this.#bytes = totalPayloadBytes(kept);
+    // The installation has written the kept entries together with the snapshot.
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#inFlightIndex = this.lastIndex;

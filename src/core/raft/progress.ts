@@ -42,7 +42,7 @@ export class Progress {
   hasResponded = false;
   /** Ticks since the follower's last message in this term, or since the election. */
   silentTicks = 0;
-  /** Whether the follower was silent for longer than a reconnect takes, and so may have restarted. */
+  /** Whether the follower was silent for more than `absentTicks` (`leader.ts`), and so may have restarted. */
   wasAbsent = false;
   /** Heartbeat intervals that have passed with an append unacknowledged. */
   stalledIntervals = 0;
@@ -113,8 +113,8 @@ export class Progress {
   }
 
   /**
-   * Handles the rejection of the append after `rejected` by probing at `retryAt`. Returns false if the rejection is
-   * stale: it concerns an acknowledged entry or an earlier probe.
+   * Handles the rejection of the append whose `prevIndex` was `rejected`, by probing at `retryAt`. Returns false if the
+   * rejection is stale: it concerns an acknowledged entry or an earlier probe.
    */
   maybeDecrTo(rejected: Index, retryAt: Index): boolean {
     if (this.#state === 'snapshot' || rejected <= this.#match || rejected >= this.#next) return false;

@@ -8,6 +8,18 @@
  * 1. A rule changes the state in memory, and `send` queues a message with what must be durable first.
  * 2. `takeWrite` gives the node the changes for the WAL. Only one write is in flight, and `finishWrite` ends it.
  * 3. `takeMessages` releases the messages whose conditions are met.
+ *
+ * Each change of the hard state gets a *version*, and the log has the same three stages. For example, a vote:
+ *
+ *                      in memory        given to the WAL   synced           the vote's reply
+ *     for the log      log.lastIndex    log.written        log.persisted
+ *     for hard state   #hardVersion     #hardWritten       #hardDurable
+ *     setTermAndVote   8                7                  7                is queued, and needs version 8
+ *     takeWrite        8                8                  7                waits
+ *     finishWrite      8                8                  8                leaves with the next `takeMessages`
+ *
+ * Among two or three voters, the leader and one follower are a quorum. So the leader *announces* how much of its log is
+ * on its own disk, and a follower commits what is on both disks, even before the leader does (`follower-commit.ts`).
  * Invariants: R1 (one leader per term), R6 (persist before sending), R7 (committed entries are durable).
  */
 import { assert } from '../../base/assert.ts';
@@ -59,24 +71,27 @@ export interface Leadership {
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
   /**
-   * A follower can normally commit an entry before the leader does (`follower-commit.ts`), but not until the leader has
-   * committed this one. It is the first entry of the term, a configuration, or a command that the leader must know to
-   * be committed before any client does.
+   * A barrier, not the commit index: the leader announces nothing until it has committed this entry itself, so no
+   * follower commits it first. It is the first entry of the term, a configuration, or a command that the leader must
+   * know to be committed before any client does.
    */
   leaderCommitIndex: Index;
-  /** The highest index announced as durable, up to which a follower may have committed (`follower-commit.ts`). */
+  /** The highest index that this leader has announced. A follower may have committed up to it. */
   announced: Index;
   /** Ticks since the election. */
   ticks: number;
   /**
-   * Under load, no follower ever has the newest entry, so that cannot be the test for having caught up. These are the
-   * last index at the two latest multiples of `electionTicks`, and a follower that has reached the older is in sync.
+   * Under load, no follower ever has the newest entry. So a follower is *in sync* if it has what the leader had one to
+   * two election timeouts ago. The leader notes its last index once per timeout, and compares with the older note.
    */
-  syncGoals: readonly [Index, Index];
+  syncGoals: readonly [older: Index, newer: Index];
+  /** Ticks since the last periodic heartbeat. */
   heartbeatElapsed: number;
+  /** The payload bytes of the entries after the commit index. */
   uncommittedBytes: number;
   /** The target of a leadership transfer, or `NO_MEMBER`. Invariant: no proposal is accepted while it is set (R14). */
   leadTransferee: MemberId;
+  /** Ticks since the transfer began. */
   transferElapsed: number;
   /** How often a follower has returned from a silence long enough for a restart. `LeaderTasks` watches it (L7). */
   rejoinCount: number;
@@ -148,7 +163,7 @@ export class RaftState {
   leader: MemberId = NO_MEMBER;
   /** Invariant: never decreases, and commit <= log.lastIndex (R7). Entries up to it are never truncated (R5). */
   commit: Index;
-  /** The highest index that `leader` has announced as durable, or 0. */
+  /** The highest index that `leader` has announced to be on its own disk, or 0. */
   leaderDurable: Index = 0;
   /** The last index given to the node to apply. Invariant: applying <= min(commit, log.persisted) (R7, S1). */
   applying: Index;
@@ -177,11 +192,14 @@ export class RaftState {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /** These count the changes of term and vote: all of them, those given to the WAL, and those that are synced. */
+  /** The versions of the term and vote, as in the header. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;
+
+  /** The commit index that was last given to the WAL. */
   #commitWritten: Index;
+  /** The write in flight: the version that it stores, and the ticks after which the disk counts as stuck. */
   #writing: { readonly hardVersion: number; readonly ticksMax: number } | undefined = undefined;
   /** Ticks since the current write began. */
   writeTicks = 0;
@@ -282,7 +300,10 @@ export class RaftState {
     this.#outbox.push({ message, term: this.term, hardVersion: this.#hardVersion, requiredIndex });
   }
 
-  /** Takes the messages that are safe to send. Drops those of an older term or an abandoned campaign. */
+  /**
+   * Takes the messages that are safe to send. Drops those of an older term or an abandoned campaign. If too many wait
+   * for the disk, it also drops the oldest, which Raft tolerates like any loss in the network.
+   */
   takeMessages(): Message[] {
     if (this.#outbox.length === 0) return [];
     const safe: Message[] = [];
@@ -318,12 +339,13 @@ export class RaftState {
   }
 
   /**
-   * Becomes a follower, in a newer term or the current one. If it already was one and `leader` is unknown, its timer
-   * keeps running.
+   * Becomes a follower, in a newer term or the current one. A follower that only learns of a newer term keeps its timer
+   * running. Otherwise a candidate that cannot win would, with each attempt, delay the members that can.
    */
   becomeFollower(term: Term, leader: MemberId): void {
     const wasFollower = this.role === 'follower';
     if (term > this.term) {
+      // The same member may lead the new term, but the tickets and announcements of the old term must still end.
       this.setLeader(NO_MEMBER);
       this.setTermAndVote(term, NO_MEMBER);
     }
@@ -380,12 +402,13 @@ export class RaftState {
     const hardChanged = this.#hardVersion > this.#hardWritten;
     if (!hardChanged && this.log.written === this.log.lastIndex) return undefined;
     const entries = this.log.takeUnwritten(walWriteBytesMax);
+    // The stored commit index must not exceed the stored log, or a restart would find committed entries missing.
     const commit = Math.min(this.commit, this.log.written);
     const hardState: HardState | undefined =
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
-    // Allow one election timeout per WAL segment written. A large entry counts twice, because its new segment is
-    // zero-filled first.
+    // A write may take one election timeout, or one per WAL segment if it is larger. Only a huge entry makes it so, and
+    // that is written alone. Its size counts twice, because its new segment is zero-filled first.
     const timeoutsMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
     this.#writing = { hardVersion: this.#hardVersion, ticksMax: timeoutsMax * this.electionTicks };
@@ -415,7 +438,7 @@ export class RaftState {
     assert(installing !== undefined, 'a snapshot installation must be in progress');
     this.installing = undefined;
     this.#hardDurable = installing.hardVersion;
-    this.#hardWritten = Math.max(this.#hardWritten, installing.hardVersion);
+    this.#hardWritten = installing.hardVersion;
     this.#commitWritten = installing.commit;
     return installing;
   }

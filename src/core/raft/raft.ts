@@ -13,7 +13,7 @@
  * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
  * - `leader.ts`, `progress.ts`: proposals, flow control and the commit index.
  * - `follower.ts`, `snapshot.ts`: appends, heartbeats and snapshots from the leader.
- * - `follower-commit.ts`: commits by a follower that is a quorum with the leader.
+ * - `follower-commit.ts`: commits by a follower that is a quorum with the leader, as in a cluster of three.
  * - `conflict.ts`: the detection of a leader whose log contradicts this member's history.
  * - `read-index.ts`: quorum rounds, which confirm leadership for reads and lease renewals.
  * - `confchange/`: membership changes, one voter at a time.
@@ -235,7 +235,10 @@ export class Raft {
     return propose(this.#state, kind, payload);
   }
 
-  /** Keeps followers from committing the entries that were just proposed before the leader has. */
+  /**
+   * Makes the leader the first member to commit the entries proposed so far. Call it for a command that affects how the
+   * leader treats the client's next request, such as a change of permissions.
+   */
   requireLeaderCommit(): void {
     const { leadership, log } = this.#state;
     if (leadership !== undefined) leadership.leaderCommitIndex = log.lastIndex;
@@ -249,7 +252,7 @@ export class Raft {
     return requestReadIndex(this.#state);
   }
 
-  /** The read index for a request that `from` sent in our term, if this member leads and that request confirms it. */
+  /** The read index for a request that `from` sent in our term, if this member leads and the two are a quorum. */
   readIndexWithoutRound(from: MemberId): Index | undefined {
     return readIndexWithoutRound(this.#state, from);
   }
@@ -394,6 +397,7 @@ export class Raft {
     // A pre-vote names a future term; neither the request nor a grant changes any member's term.
     if (message.type === 'preVote' || (message.type === 'preVoteReply' && message.granted)) return true;
     if (message.term > state.term) {
+      // A candidate must not depose a working leader, unless that leader has asked it to (Raft thesis §4.2.3).
       if (message.type === 'vote' && !message.transfer && hasActiveLeader(state)) return false;
       if (message.type === 'vote' && message.transfer) state.transferTerm = message.term;
       state.becomeFollower(message.term, NO_MEMBER);

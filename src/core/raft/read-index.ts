@@ -33,7 +33,7 @@ export function requestReadIndex(raft: RaftState): number | undefined {
 
 /**
  * Returns true once after a leader change has invalidated tickets. Tickets issued since then are dropped too, because
- * the node repeats all its requests.
+ * the node repeats all its requests. Call it before `beginRound`, while those are still only `waiting`.
  */
 export function takeTicketsLost(tickets: ReadTickets): boolean {
   if (!tickets.lost) return false;
@@ -42,7 +42,10 @@ export function takeTicketsLost(tickets: ReadTickets): boolean {
   return true;
 }
 
-/** Begins the next round if requests are waiting and no round is in flight. `broadcastAppend` sends its heartbeats. */
+/**
+ * Begins the next round if requests are waiting and no round is in flight. A follower asks the leader for it. On the
+ * leader, `broadcastAppend` then sends its heartbeats.
+ */
 export function beginRound(raft: RaftState): void {
   const { leadership, tickets } = raft;
   if (leadership === undefined) {

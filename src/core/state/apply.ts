@@ -130,7 +130,8 @@ function dispatch(
       return applySkip(kv, scalars, command);
     case 'recover':
       // This only notes the loss of history. The next leader then proposes `skip`, to a revision from its clock, and
-      // `beginWait`. `origin` identifies a history in its backups, and that `skip` sets it anew.
+      // `beginWait`. The scalar `origin`, which is unrelated to a proposal's, identifies a history in its backups.
+      // That `skip` sets it anew.
       scalars.set('recovery', recoveries.toClock);
       scalars.set('origin', 0);
       return { type: 'done', touched: 1 };
@@ -205,6 +206,7 @@ function finishCommand({ lessor, kv }: StateParts, result: Result | Rejection, o
 /** A user's name tells its team, so adding or deleting one can change the teams for which space is counted. */
 function* applyAuthChange(users: AuthStore, kv: KvStore, change: AuthChange): Steps<DoneResult | Rejection> {
   const result = users.apply(change);
+  // This only matches the teams to whether the user exists now, so it is harmless after any other or rejected change.
   if (users.user(change.user) === undefined) kv.teamUsage.removeUser(change.user);
   else yield* kv.teamUsage.addUsers([change.user]);
   return result;

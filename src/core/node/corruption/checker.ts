@@ -3,15 +3,22 @@
  *
  * - The leader collects each member's *digest*, a hash of its state, and `DigestComparison` compares them. It notifies
  *   a member that differs from the majority, and raises its CORRUPT alarm, which an operator must disarm.
- * - Each member rehashes its own memory now and then (`#checkMemory`), because a flipped bit changes no digest.
+ * - Each member rehashes its own memory now and then (`#checkMemory`). A digest is only updated with each write, and
+ *   never computed from the memory, so it would not show a bit that has flipped in an untouched value.
  * - Raft finds that the leader's log contradicts entries that this member has committed.
  *
- * In the first two cases the state is wrong, and the member is *suspended*: it stops serving and leading, invalidates
- * its backend, and waits for a snapshot, after which it serves again.
+ * In each case service is *suspended*: the member neither serves nor leads. The node also suspends it for a state that
+ * is merely missing.
  *
- * In the third, the *history* has diverged, and the member *halts* for good. Its state is valid, and may be the only
- * copy of acknowledged writes, so it is kept. No alarm enters the log, so the other members keep serving.
- * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
+ *     cause                                       clients get   the state is   until
+ *     the state is wrong (the first two cases)    corrupt       discarded      a snapshot is installed
+ *     the state was lost, or freed for memory     noLeader      missing        a snapshot is installed
+ *     the history has diverged (the third case)   corrupt       kept           for good: the member *halts*
+ *
+ * A halted member's state is valid, and may be the only copy of acknowledged writes. No alarm enters the log, so the
+ * other members keep serving.
+ * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9 (no unauthenticated
+ * peer stops a member).
  */
 
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../../base/limits.ts';
@@ -29,10 +36,7 @@ import type { ProposalResponse } from '../requests/response.ts';
 import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
 
-/**
- * The error that clients get while service is suspended: `corrupt` if the state is wrong or the history has diverged,
- * `noLeader` if the state was lost or freed for a snapshot.
- */
+/** The error that clients get while service is suspended. `noLeader` is the one on which they try another member. */
 export type SuspendReason = 'corrupt' | 'noLeader';
 
 export class CorruptionChecker {
@@ -47,7 +51,10 @@ export class CorruptionChecker {
   #request: Omit<DigestRequest, 'type' | 'to'> | undefined;
   /** The digest that this member reported last. A notice of a mismatch counts only if it is about this one. */
   #lastReport: (DigestReport & { readonly term: Term }) | undefined;
-  /** The leader's own digest, which it sends to nobody. The next tick adds it to the comparison. */
+  /**
+   * The leader's own digest, which it sends to nobody. It may be taken while an entry is applied, and a mismatch
+   * would discard the state. So only the next `tick`, which runs between entries, adds it to the comparison.
+   */
   #ownReport: DigestReport | undefined;
   #suspendReason: SuspendReason | undefined;
   readonly #memoryCheck: MemoryCheckScheduler;
@@ -133,11 +140,12 @@ export class CorruptionChecker {
   /** Stops serving and replicating for good, and keeps the state and the log. */
   halt(): void {
     this.#raft.halt();
-    // `noLeader` must remain, because it tells the API that the state, including its users, is missing.
+    // `noLeader` must remain, because it tells the API that the state is missing. The API would otherwise authenticate
+    // callers against an empty state, in which authentication is disabled.
     this.#stopServing(this.#suspendReason ?? 'corrupt');
   }
 
-  /** Whether this member's state is trusted enough to be sent as a snapshot. */
+  /** Whether this member's state may be sent as a snapshot. Even a leader that serves waits for the others' digests. */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
   }
@@ -262,7 +270,8 @@ export class CorruptionChecker {
       };
       const alarm = { type: 'alarm', action: 'activate', member, kind: 'corrupt' } as const;
       const caller = machine.authorizer.proposalCaller(internalCaller);
-      this.#clients.proposals.submit(alarm, digestCompareEveryMs, onResponse, nowMs, caller);
+      const timeoutMs = digestCompareEveryMs;
+      this.#clients.proposals.submit(alarm, timeoutMs, onResponse, nowMs, caller);
     }
   }
 

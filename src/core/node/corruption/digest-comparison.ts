@@ -7,7 +7,16 @@
  * - A *dispute*: the digests differ and none has a majority, for example because one of three members is down.
  *
  * The leader itself may be the corrupt member, and its snapshots would then spread its state to a majority. So this
- * class also tracks whether the leader's own digest is confirmed (`maySendSnapshot`).
+ * class also tracks the status of the leader's own digest, which decides `maySendSnapshot`:
+ *
+ *     status         begins when                              a snapshot may be sent
+ *     open           the term begins                          once the leader has led for 2 s
+ *     agreed         a majority reports the leader's digest   at once
+ *     contradicted   two digests differ, and no majority      once it has led for 2 s, and no follower may have
+ *                    has the leader's                         another state (`#mayFollowerHaveOtherState`)
+ *
+ * If two followers differ, one of them differs from the leader, so that counts even before the leader's digest is in.
+ * A whole comparison without a difference leads from `contradicted` back to `open`.
  * Invariants: D1 (replicas have identical state), D6 (diverged members stop serving).
  */
 
@@ -60,11 +69,7 @@ interface TermState {
   readonly sinceMs: ActiveTime;
   /** Start of the last comparison; undefined before the first. */
   lastStartMs: ActiveTime | undefined;
-  /**
-   * What is known of the leader's own digest. A term begins with `open`. Each report can change it: to `agreed` if a
-   * majority has that digest, and otherwise to `contradicted` if any two digests differ. From `contradicted`, it
-   * returns to `open` after a whole comparison without a difference.
-   */
+  /** See the table in the header. */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
   readonly dissenters: Set<MemberId>;
@@ -80,7 +85,7 @@ export class DigestComparison {
     this.#raft = raft;
   }
 
-  /** Call once a tick. Returns the index to compare at, if a comparison is due. */
+  /** Call once a tick. Follows changes of role and term, and returns the index to compare at if a comparison is due. */
   maybeBegin(nowMs: ActiveTime): Index | undefined {
     const { role, term, lastIndex, configuration, ownTermCommitted } = this.#raft;
     if (role !== 'leader') {
@@ -98,7 +103,8 @@ export class DigestComparison {
       return undefined;
     }
     termState.lastStartMs = nowMs;
-    // If the whole last comparison had no differing digest, the dissenters have discarded their states or are down.
+    // If no digest differed, the dissenters have discarded their states or have missed the whole comparison. One that
+    // is down may still have the right state. That risk is accepted (docs/decisions/0029-corruption-detection.md).
     if (this.#current !== undefined && isUnanimous(this.#current) && termState.ownStatus === 'contradicted') {
       termState.ownStatus = 'open';
     }
@@ -144,16 +150,16 @@ export class DigestComparison {
   /**
    * Whether the leader's state is trusted enough to be sent as a snapshot. Normally a majority must have its digest.
    *
-   * But a member that waits for a snapshot reports no digest, so a majority may never report. It is therefore enough to
-   * have led for `unverifiedSnapshotDelayMs`. If the leader's digest is `contradicted`, a follower's state could be the
-   * right one, so the leader also waits until no follower has another state (`#hasNoCompetingState`).
+   * But a member that waits for a snapshot reports no digest, so a majority may never report. A term begins with a
+   * comparison, and the leader therefore only gives the others `unverifiedSnapshotDelayMs` to contradict it. If one
+   * does, that member's state could be the right one, so the leader keeps waiting for as long as it may exist.
    */
   maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;
-    if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasNoCompetingState(termState))) {
-      return false;
-    }
-    return termState.ownStatus === 'agreed' || nowMs - termState.sinceMs >= unverifiedSnapshotDelayMs;
+    if (termState === undefined) return false;
+    if (termState.ownStatus === 'agreed') return true;
+    if (termState.ownStatus === 'contradicted' && this.#mayFollowerHaveOtherState(termState)) return false;
+    return nowMs - termState.sinceMs >= unverifiedSnapshotDelayMs;
   }
 
   #updateOwnStatus(termState: TermState, comparison: Comparison, majority: string | undefined): void {
@@ -168,18 +174,20 @@ export class DigestComparison {
     }
   }
 
-  /** Whether no follower is known to have a state that differs from the leader's, or may yet report one. */
-  #hasNoCompetingState({ dissenters }: TermState): boolean {
+  #mayFollowerHaveOtherState({ dissenters }: TermState): boolean {
     const digests = this.#current?.digests;
     const own = digests?.get(this.#raft.id);
-    if (own === undefined) return false;
-    return this.#raft.status().followers.every(({ member, needsSnapshot, stream, isHealthy, isHealthUnknown }) => {
-      // A follower needs a snapshot once it has lost or discarded its state.
-      if (needsSnapshot) return true;
-      if (dissenters.has(member)) return false;
-      const awaitsSnapshot = stream !== 'none';
-      const isDown = !isHealthy && !isHealthUnknown;
-      return digests?.get(member) === own || awaitsSnapshot || isDown;
+    if (own === undefined) return true;
+    return this.#raft.status().followers.some(({ member, needsSnapshot, stream, isHealthy, isHealthUnknown }) => {
+      // This follower has lost or discarded its state, so whatever it reported before no longer exists.
+      if (needsSnapshot) return false;
+      // This one has reported another state, and still has it even if it is down or lags.
+      if (dissenters.has(member)) return true;
+      if (digests?.get(member) === own) return false;
+      // The others have not reported yet. They are waited for only if they can: if they are up, or are not yet known
+      // to be down, and can reach the index without a snapshot.
+      const mayBeUp = isHealthy || isHealthUnknown;
+      return mayBeUp && stream === 'none';
     });
   }
 
@@ -205,6 +213,7 @@ export class DigestComparison {
   }
 }
 
+/** Whether no two reported digests differ, which is also true of one report or none. */
 function isUnanimous({ digests }: Comparison): boolean {
   return new Set(digests.values()).size < 2;
 }

@@ -9,6 +9,17 @@
  * 3. There is a leader, so it *claims* its name. The leader then lists it in place of the name's *occupant*, if any.
  * 4. All members are empty, so the *founder*, whose name sorts first, creates the cluster. Each of the others gives it
  *    a random *founding ID* for the first member list, and later finds that ID there by rule 1.
+ *
+ * A founding takes three polls. Here the founder has the ID 5, and there are two other members:
+ *
+ *     poll   inquiry    their answers             #collectedIds   decision
+ *     1      status     empty, without IDs        "5,0,0"         repeat, and ask for IDs from now on
+ *     2      founding   empty, IDs 17 and 42      "5,17,42"       repeat, because the IDs have changed
+ *     3      founding   empty, IDs 17 and 42      "5,17,42"       enrolled, because they are the same
+ *
+ * A member replaces its founding ID whenever another founder asks, and never returns to an old one. So two equal polls
+ * show that at one moment between them, all members were empty and had agreed to this founder and no other. An earlier
+ * founding then has at most its own founder left, which is no majority.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
  */
@@ -53,6 +64,11 @@ export interface Enrollment {
 export type Wait =
   /** `url` is where the member with this name was found or is still connected from. */
   | { readonly type: 'wait'; readonly cause: 'nameInUse' | 'addressInUse'; readonly url: string }
+  /**
+   * `twoClusters`: the leaders of two clusters respond. `noMajority`: some member has data, but none leads.
+   * `mayNotFound`: the time to found a cluster is over. `founding`: a member is missing, or another is the founder.
+   * `agreement`: all are empty, but not all may take part in a founding.
+   */
   | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' | 'mayNotFound' | 'founding' | 'agreement' };
 
 export type Decision =
@@ -74,6 +90,8 @@ interface RunningMember {
 
 /** Members dial each of their peers at least twice in this time. */
 const dialPeriodMs = 2_000;
+/** The cluster ID is a hash of the first member list and a token, for which etcd has `--initial-cluster-token`. */
+const clusterToken = 'cluster file';
 
 export class Newcomer {
   readonly options: NewcomerOptions;
@@ -85,9 +103,8 @@ export class Newcomer {
   /** The `#id` of the founder to which `#foundingId` was reported. */
   #askedBy = NO_MEMBER;
   /**
-   * On the founder, while all members are empty: the IDs from the last poll, joined for comparison. While it is set,
-   * `inquiry` asks for founding IDs. So the founder polls three times: to find all members empty, to collect their
-   * IDs, and to confirm them.
+   * The IDs of the last poll, as in the header. It is set only if that poll has let this newcomer go on as the founder.
+   * After any other, it is undefined, and a founding begins again with poll 1.
    */
   #collectedIds: string | undefined;
   /** When running members last dialed this address, by their URLs. */
@@ -98,13 +115,14 @@ export class Newcomer {
     this.options = options;
     this.#id = options.newId();
     this.#startMs = options.monotonicMs();
+    // Data shows that a member has run here, possibly with the stored ID. No ID may be used again without its data.
     this.#foundingId = options.hasData ? undefined : options.foundingId;
   }
 
   /**
    * The addresses to poll: those in the file, and those of the members that dial this one. They include its own, where
-   * another process may be running. The addresses in a member list are not used, because the data may be a copy from
-   * another site.
+   * another process may be running. The addresses in a member list are not used. A member may run on a copy of another
+   * site's disk, and its list would lead to that site's cluster.
    */
   get urls(): readonly string[] {
     return [...new Set([...this.options.listed.values(), ...this.#dialedMs.keys()])];
@@ -112,13 +130,8 @@ export class Newcomer {
 
   get inquiry(): Inquiry {
     const { name, url } = this.options;
-    return {
-      type: this.#collectedIds === undefined ? 'status' : 'founding',
-      name,
-      id: this.#id,
-      url,
-      replaces: NO_MEMBER,
-    };
+    const isFounding = this.#collectedIds !== undefined;
+    return { type: isFounding ? 'founding' : 'status', name, id: this.#id, url, replaces: NO_MEMBER };
   }
 
   /**
@@ -151,7 +164,8 @@ export class Newcomer {
 
   /**
    * Each process that asks as the founder gets a new ID. An earlier founder may have put the old ID in a member list.
-   * With that ID forgotten, this member can never start in that cluster, which therefore gets no majority (S13).
+   * With that ID forgotten, this member can never start in that cluster. The new founder needs a new ID from every
+   * member, so if it succeeds, all have left the earlier cluster (S13).
    */
   #foundingIdFor(founder: MemberId): MemberId | undefined {
     if (founder !== this.#askedBy) {
@@ -166,6 +180,7 @@ export class Newcomer {
     const running = runningMembers(answers);
     const nowMs = this.options.monotonicMs();
     for (const [url, ms] of this.#dialedMs) if (nowMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
+    // Only `#found` sets the field again, so any other result ends a founding in progress.
     const collectedIds = this.#collectedIds;
     this.#collectedIds = undefined;
     const decision =
@@ -179,7 +194,8 @@ export class Newcomer {
 
   /**
    * Looks for this newcomer in the member lists: by its founding ID in a cluster's first list, which has no `change`,
-   * and by the ID of its claim in a later one. No member has ever run with either ID, so even an old list will do.
+   * and by the ID of its claim in a later one. No member has ever run with either ID, because a stored founding ID is
+   * deleted before the first start. There are thus no votes to forget, and even an old list will do.
    */
   #findEnrollment(running: readonly RunningMember[]): Enrollment | undefined {
     for (const { cluster, membership } of running) {
@@ -214,11 +230,7 @@ export class Newcomer {
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
-  /**
-   * Founds the cluster if this newcomer is the founder, and two consecutive polls have returned the same founding IDs.
-   * That shows that at one moment between them, all members were empty and had agreed to this founder and no other
-   * (S13). `collectedIds` are those of the previous poll.
-   */
+  /** Takes the founder through the header's three polls (S13). `collectedIds` are those of the previous poll. */
   #found(answers: Answers, collectedIds: string | undefined): Decision {
     const { name, url, listed, hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');
@@ -227,16 +239,18 @@ export class Newcomer {
     const members = [{ id: this.#id, name, peerUrls: [url] }];
     for (const [otherName, otherUrl] of listed) {
       if (otherName === name) continue;
-      const answer = answers.get(otherUrl);
       const isFounder = name < otherName;
-      if (!isFounder || !isReport(answer) || answer.name !== otherName) return { type: 'wait', cause: 'founding' };
+      if (!isFounder) return { type: 'wait', cause: 'founding' };
+      const answer = answers.get(otherUrl);
+      if (!isReport(answer) || answer.name !== otherName) return { type: 'wait', cause: 'founding' };
       members.push({ id: answer.foundingId ?? NO_MEMBER, name: otherName, peerUrls: [otherUrl] });
     }
     if (!this.#mayFound()) return { type: 'wait', cause: 'agreement' };
     this.#collectedIds = members.map(({ id }) => id).join();
     if (this.#collectedIds !== collectedIds) return { type: 'repeat' };
+    // Poll 1 asks for no IDs, and has returned above. So an ID that is missing here was asked for and withheld.
     if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'agreement' };
-    const { clusterId, membership } = initialMembership('cluster file', members);
+    const { clusterId, membership } = initialMembership(clusterToken, members);
     return { type: 'enrolled', clusterId, memberId: this.#id, membership };
   }
 }

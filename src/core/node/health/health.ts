@@ -6,10 +6,15 @@
  * A member sends its reports at the end of each *interval*, a fifth of an election timeout. Each report echoes the last
  * one received, which gives the round-trip time. From that, `PeerHealth` grades a peer. With the default timeout:
  *
- *     reachable    an echo took under 1 s, within the last second
- *     timely       an echo took under 333 ms, within the last second
- *     responsive   a timely echo arrived within the last two intervals
- *     fast         responsive, and the last echo took under 100 ms
+ *     grade        what has arrived                    in the last   what it decides
+ *     sending      a report                            second        whether the link is shown as `unreachable`
+ *     receiving    an echo                             second        whether it is shown as a `one_way_link`
+ *     reachable    an echo that took under 1 s         second        whether a follower is cut off
+ *     timely       an echo that took under 333 ms      second        whether a leader is cut off
+ *     responsive   the same                            400 ms        whether a peer's view of the leader is current
+ *     fast         the same, the last under 100 ms     400 ms        whether being cut off ends without a delay
+ *
+ * Each grade implies those above it.
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is
  * *cut off* fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers
@@ -66,7 +71,7 @@ const returnDelayTimeouts = 3;
  * the writes in flight too, so a shorter lag is not worth a transfer.
  */
 const behindTimeouts = 1 / 3;
-/** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
+/** The time after which a backend write counts as hung. */
 const backendWriteMsMax = 60_000;
 
 /** `hostMs` is all time since the node's start. Unlike `nowMs`, it includes stalls. */
@@ -86,7 +91,7 @@ export class Health {
   readonly #state: ReportedState;
   readonly #wallMs: NodeOptions['wallMs'];
   readonly #timeoutMs: number;
-  /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
+  /** How much of an interval's lateness the next one makes up for (`#beginInterval`). */
   readonly #latenessMsMax: number;
   readonly #diskSlowness: SlownessDetector;
   readonly #peers = new Map<MemberId, PeerHealth>();
@@ -106,8 +111,8 @@ export class Health {
     this.#ports = ports;
     this.#clock = clock;
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
-    // Lateness of up to a quarter of an interval is made up for. An interval that is not a whole number of ticks can
-    // end a full tick late, so at least that much is then allowed.
+    // This is a quarter of an interval. But an interval ends only on a tick, so unless it is a whole number of ticks,
+    // even an idle member can be a full tick late.
     const isWholeTicks = (options.electionTicks * options.ticksPerRaftTick) % reportsPerTimeout === 0;
     this.#latenessMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
@@ -130,16 +135,13 @@ export class Health {
   }
 
   /**
-   * Call on every tick. `isApplying` means that a long command is being applied. A leadership transfer would not help
-   * then, because the new leader must apply it too.
+   * Call on every tick. `isApplying` means that a long command is being applied. That does not count as a slow leader,
+   * because a successor would have to apply it too.
    */
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;
     if (hostMs < this.#intervalEndMs) return;
-    // Intervals follow the clock, because a busy host delivers fewer ticks. After a long pause, the missed intervals
-    // are not made up for, because the peers would seem to have been silent in all of them.
-    const intervalMs = this.#timeoutMs / reportsPerTimeout;
-    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - this.#latenessMsMax) + intervalMs;
+    this.#beginInterval(hostMs);
     this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
     const { isIdle } = this.wal;
@@ -151,11 +153,21 @@ export class Health {
     this.sendReports();
   }
 
+  /**
+   * Silence is counted in intervals, so they must keep pace with the clock even if a busy host delivers ticks late. If
+   * one of 200 ms is due at 200 and ends at 230, the next still ends at 400. But if it ends at 900, the next ends at
+   * 1,050. The missed intervals are not made up for, because the peers would seem to have been silent in all of them.
+   */
+  #beginInterval(hostMs: number): void {
+    const startMs = Math.max(this.#intervalEndMs, hostMs - this.#latenessMsMax);
+    this.#intervalEndMs = startMs + this.#timeoutMs / reportsPerTimeout;
+  }
+
   sendReports(): void {
     for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });
   }
 
-  /** `isApplying` is as for `tick`. */
+  /** `isApplying` means that a long command is being applied. */
   receive(report: HealthReport, isApplying: boolean): void {
     const { from } = report;
     const peer = this.#peers.get(from);
@@ -164,14 +176,15 @@ export class Health {
     this.#leaderMonitor.receive(report);
     this.#updateCutOff();
     if (report.wantsResponse) this.#send(from, peer, { wantsResponse: false });
-    // A leader can lag behind a follower in applying only while it has committed entries left to apply.
+    // A leader can lag only while it has entries left to apply. The report may prove that its sender has applied them.
     if (isApplying || this.#raft.hasCommitted) this.#yieldIfBehind(report);
   }
 
   /**
    * A new leader serves nothing until it has applied the entries of earlier terms. Elections compare only logs, so a
    * member that has returned under load can win with seconds of entries still to apply. If a follower reports that it
-   * has applied an entry of this term and the leader has not, the leader therefore hands over to that follower.
+   * has applied an entry of this term and the leader has not, the leader therefore hands over to that follower. On
+   * any other member, `transferLeader` refuses.
    */
   #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
     const raft = this.#raft;
@@ -187,8 +200,9 @@ export class Health {
   }
 
   /**
-   * Sees every peer message first, and returns false if it must be dropped. Any message shows that its link may work
-   * again, and a pre-vote that another follower is replacing the leader.
+   * Returns false for a message that must be dropped, because it is from a leader that is being replaced. Since it sees
+   * every peer message, it also reacts to two signs: any message shows that its link may work again, and a pre-vote
+   * shows that another follower is replacing the leader.
    */
   shouldAccept(message: PeerMessage): boolean {
     if (this.isCutOff) this.#requestReport(message.from);
@@ -236,6 +250,7 @@ export class Health {
     return { wal: this.wal.pendingMs(nowMs), backend: this.backend.pendingMs(nowMs) };
   }
 
+  /** The age of the oldest write that may hang. A backend write can be large or await a repair, so it counts late. */
   #diskPendingMs(): number {
     const { wal, backend } = this.pendingMs;
     return Math.max(wal, backend > backendWriteMsMax ? backend : 0);
@@ -258,11 +273,14 @@ export class Health {
     }
   }
 
-  /** The round-trip time within which a majority of the voters, this member included, responds. */
+  /** The round-trip time within which a majority of the voters responds. This member is no peer, and counts with 0. */
   #majorityRoundTripMs(): number {
     const times = this.#raft.configuration.voters.map((voter) => this.#peers.get(voter)?.roundTripMs ?? 0);
     return Math.round(times.sort((a, b) => a - b)[Math.floor(times.length / 2)] ?? 0);
   }
+
+  // ── being cut off ──
+  // This member is not among `#peers`. Below, `?? true` therefore gives it every grade when a quorum is counted.
 
   #updateCutOff(): void {
     const { nowMs } = this.#clock;
@@ -280,35 +298,40 @@ export class Health {
   #hasFastLinks(): boolean {
     const leader = this.#peers.get(this.#raft.leader);
     if (leader?.isFast === true) return true;
-    if (leader !== undefined && (leader.report?.linkMs ?? 0) < slowThresholdMs(this.#timeoutMs)) return false;
+    const isLeaderFastForOthers =
+      leader !== undefined && (leader.report?.linkMs ?? 0) < slowThresholdMs(this.#timeoutMs);
+    if (isLeaderFastForOthers) return false;
     return hasQuorum(this.#raft.configuration, (voter) => this.#peers.get(voter)?.isFast ?? true);
   }
 
-  /**
-   * Whether the network keeps this member from serving. Neither it nor `NO_MEMBER` is among `#peers`, so both count as
-   * reachable.
-   */
+  /** Whether the network keeps this member from serving. */
   #isPartitioned(): boolean {
     const { id, leader, configuration } = this.#raft;
     const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
     if (this.#peers.size === 0) return false;
-    // One renewal can take five round trips, so for a leader a majority must be timely, not only reachable.
+    // A renewal can take a leader more round trips than a follower, so its majority must be timely, not only reachable.
     if (leader === id) return !hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isTimely ?? true);
     if (leader !== NO_MEMBER && isReachable(leader)) return false;
     if (!hasQuorum(configuration, isReachable)) return true;
     // This member reaches a majority, but no leader. If the others have none either, an election will help. If a peer
     // reports a leader that this member cannot reach, there will be no election, and its clients must go elsewhere.
-    return [...this.#peers.values()].some(
-      (peer) => peer.isResponsive && !isReachable(peer.report?.leader ?? NO_MEMBER),
-    );
+    return [...this.#peers.values()].some(({ isResponsive, report }) => {
+      const theirLeader = report?.leader ?? NO_MEMBER;
+      return isResponsive && theirLeader !== NO_MEMBER && !isReachable(theirLeader);
+    });
   }
 
-  /** Whether this member's disk hangs while that of its leader works. */
+  /**
+   * Whether this follower's disk hangs. That does not count if the leader's disk and links have lately taken over an
+   * election timeout too, because clients would then find no better member.
+   */
   #hasHungDisk(): boolean {
     const leader = this.#peers.get(this.#raft.leader);
     if (leader === undefined || leader.peakLatencyMs > this.#timeoutMs) return false;
     return this.wal.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;
   }
+
+  // ── sending ──
 
   #send(to: MemberId, peer: PeerHealth, { wantsResponse }: { wantsResponse: boolean }): void {
     const { id, term, leader } = this.#raft;

@@ -1,14 +1,25 @@
 /**
- * Connects the primary lessor, which knows nothing of Raft, to the node. It does four things:
+ * Connects the *primary*, which keeps the leases' deadlines and knows nothing of Raft, to the node.
  *
- * - It promotes and demotes the primary as leadership changes.
- * - It passes renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
- * - It collects the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
- * - It tells the primary and `MaintenanceCommands` what has been proposed and applied.
+ * A renewal normally changes only the leader's memory, so a new leader would restart every TTL. To bound that, the
+ * primary logs a *checkpoint* with the remaining time of a lease that is overdue for renewal. With a TTL of 60 s:
  *
- * Every member has one, because a follower must note when it applies each checkpoint, in case it leads next.
- * Invariants: L3 (only confirmed leaders expire leases), L7 (failover adds bounded lease time), L13 (expiry applies
- * only in its term), L17 (nothing expires during a freeze).
+ *     0 s    the last renewal    nothing enters the log
+ *     30 s   half of the TTL     `checkpoint` of 30 s; each member counts down from when it applies this
+ *     40 s   a new leader        continues with 20 s instead of 60 s
+ *     45 s   a renewal           `clear` removes the checkpoint; the response waits for that commit
+ *
+ * Every member therefore has a `LeaderTasks`, in case it leads next. The sections below do the following:
+ *
+ * - They promote and demote the primary as leadership changes.
+ * - They pass renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
+ * - They send all remaining TTLs to the successor in a planned transfer, which then needs no checkpoints.
+ * - They collect the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
+ * - They tell these two, and the `LeaseHistory`, what has been proposed and applied.
+ *
+ * Invariants: L3 (only confirmed leaders expire leases), L4 (timely expiry), L7 (failover adds bounded lease time), L12
+ * (pauses expire no renewed lease), L13 (expiry applies only in its term), L17 (nothing expires during a freeze), S16
+ * (a recovery waits for the TTLs), V13 (leases survive one faulty member).
  */
 
 import { NO_SLOT } from '../../../base/collections/id-table.ts';
@@ -43,8 +54,9 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 /** The least time between two repetitions of all checkpoints. */
 const repeatIntervalMs = 1_000;
 /**
- * A lease gets a checkpoint only if its remaining time is this many times as long as a commit takes (`#limits`). Two
- * would do for a steady backlog of writes; the rest allows for one that is still growing.
+ * A lease gets a checkpoint only if its remaining time is this many times as long as a commit takes. Its next renewal
+ * can wait for two commits, those of the checkpoint and of its clear, and behind a backlog of writes a live holder
+ * could run out of time meanwhile (V13). Two would do for a steady backlog; the rest allows for a growing one.
  */
 const checkpointCommitDelays = 10;
 /** With more leases, transferring TTLs costs more than it saves. Leases without a checkpoint then restart their TTL. */
@@ -122,11 +134,14 @@ export class LeaderTasks {
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
       return;
     }
-    // After a loss of history, the stored checkpoints may be outdated, and some leases must not be renewed. The entry
-    // that begins the recovery's wait settles both, so the promotion waits for it (S16).
+    // After a loss of history, as in a restore from a backup, a lock's checkpoint may predate a renewal, and some
+    // leases must not be renewed. Applying `beginWait` removes those checkpoints and makes `mayHoldLostLock` true of
+    // those leases, so the promotion waits for that entry (S16).
     if (this.#recovery.isPending(this.#machine)) return;
     const { leaseMs, dueMs } = this.#clock;
-    this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
+    // TTLs from the previous leader count only if its log ended here when it sent them.
+    const previousLogEnd = { index: entry.index - 1, term: termBefore };
+    this.primary.promote(entry.term, previousLogEnd, leaseMs, dueMs);
     this.#isPromoting = true;
     // A renewal that arrived in time may have waited for longer than its TTL, while the earlier entries were applied.
     // Counted from its arrival, the lease would be due at once, so it counts from now (L12).
@@ -181,6 +196,7 @@ export class LeaderTasks {
     }
   }
 
+  /** `assignTicket` later sets the `ticket`, and the primary's queue sets `arrival` and `hasWaited`. */
   #receive(member: MemberId, boot: number, { seq, kind, id }: LeaseQuery, readIndex?: Index): ReceivedQuery<QueryKey> {
     const receiptMs = this.#clock.leaseMs;
     return { key: { member, boot, seq }, kind, id, receiptMs, ticket: 0, readIndex, arrival: 0, hasWaited: false };
@@ -219,16 +235,20 @@ export class LeaderTasks {
 
   // ── leadership transfer ──
 
-  /** Sends the remaining TTL of every lease to the successor, so that the transfer adds no time to them (L7). */
+  /**
+   * Sends the remaining TTL of every lease to the successor, so that the transfer adds no time to them (L7). From then
+   * on, responses to renewals are *paused* (`#areResponsesPaused`).
+   */
   sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
     const { term, lastIndex: index } = this.#raft;
     const entryTerm = this.#raft.termAt(index);
-    // Raft appends an entry when it gives a transfer up, which ends the pause of the responses. TTLs that were sent
-    // after that would begin a pause that nothing ends.
-    if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
+    const knowsAllDeadlines = this.primary.term === term && !this.#isPromoting;
+    // When Raft gives a transfer up, it appends the entry that ends the pause. Nothing would end one that began later.
+    const isTransferring = this.#raft.leadTransferee === to;
+    const wereSent = this.#ttlsSentAt === index;
+    if (!knowsAllDeadlines || !isTransferring || wereSent || entryTerm === undefined) return;
     const { lessor } = this.#machine;
     if (lessor.count > transferredLeasesMax) return;
-    if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
     this.#ttlsSentAt = index;
     for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)])) {
       ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
@@ -237,7 +257,8 @@ export class LeaderTasks {
 
   /**
    * The TTLs that were sent lack any later renewal, so acknowledging one would let the successor expire its lease
-   * early. A successor uses them only if its log ends where ours did, so the commit of a later entry ends that danger.
+   * early. A successor uses them only if its log ends where ours did. Once a later entry is committed, every future
+   * leader has that entry, so none can use them, and the pause ends.
    */
   #areResponsesPaused(): boolean {
     return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
@@ -257,6 +278,7 @@ export class LeaderTasks {
     const { term } = this.primary;
     this.#mayDecide = false;
     if (term === undefined || term !== this.leaderTerm) return [];
+    // As in etcd, a CORRUPT alarm blocks all changes to keys and leases, so an `expire` would only be rejected.
     const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
     const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
     const { leaseMs, dueMs } = this.#clock;
@@ -266,11 +288,7 @@ export class LeaderTasks {
     return maintenance === undefined ? commands : [maintenance, ...commands];
   }
 
-  /**
-   * The renewal of a lease with a new checkpoint waits for two commits, those of the checkpoint and of its clear.
-   * Behind a backlog of writes, a live holder could run out of time meanwhile. So a lease gets a checkpoint only if its
-   * remaining time is much longer than a commit takes (V13).
-   */
+  /** The primary's limits, with fewer checkpoints while commits are slow (`checkpointCommitDelays`). */
   #limits(): PrimaryLimits {
     const delayMs = this.#commitDelay.measureMs(this.#raft, this.#clock.nowMs);
     if (delayMs === 0) return defaultPrimaryLimits;
@@ -292,7 +310,10 @@ export class LeaderTasks {
     return isFrozen(this.#machine.scalars);
   }
 
-  /** The caller to record with a command from `decide`. Clients can send `compact` too, so its caller is checked. */
+  /**
+   * The caller to record with a command from `decide`. Clients can send `compact` too, so every member checks its
+   * caller's permission when it applies one. The leader's own must pass that check.
+   */
   callerOf({ type }: Command): Caller | undefined {
     return type === 'compact' ? this.#machine.authorizer.proposalCaller(internalCaller) : undefined;
   }
@@ -338,11 +359,11 @@ export class LeaderTasks {
 
   #onRevoked(slot: number, revocation: Revocation): void {
     const { lessor } = this.#machine;
-    const index = this.#machine.appliedIndex + 1;
+    const applyingIndex = this.#machine.appliedIndex + 1;
     const deadlineMs = revocation.cause === 'expired' ? this.primary.deadlineMsOf(slot) : 0;
     // In the lease history, 0 means that the lateness is unknown, so a known one is at least 1.
     const lateMs = deadlineMs > 0 ? Math.max(1, this.#clock.leaseMs - deadlineMs) : 0;
-    this.#leaseHistory.recordRevocation(lessor.idAt(slot), lessor.grantedMsAt(slot), revocation, index, lateMs);
+    this.#leaseHistory.recordRevocation(lessor.idAt(slot), lessor.grantedMsAt(slot), revocation, applyingIndex, lateMs);
     this.primary.onRevoked(slot);
   }
 
@@ -353,8 +374,8 @@ export class LeaderTasks {
   // ── what the node asks in each turn ──
 
   /**
-   * Whether this member is the primary, and has applied all that it has committed. Otherwise an alarm in its state may
-   * be disarmed already, and must not reject a command before that is proposed.
+   * Whether this member is the primary, and has applied all that it has committed. Only then may an alarm in its state
+   * keep a command from being proposed. Otherwise an unapplied entry may have disarmed that alarm already.
    */
   get hasLatestState(): boolean {
     return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;

@@ -6,8 +6,13 @@
  * A member that is added as a voter starts as a learner, and the leader promotes it once it has caught up. The leader
  * never removes itself, but transfers leadership, and the request is then sent to its successor.
  *
- * Two related tasks also depend on the member list. Every member passes it to the transport (`#updatePeers`). And
- * during an upgrade, a command of any kind that some member's release cannot decode is rejected with `oldMember`.
+ * Two more jobs need the member list, so the class has three sections:
+ *
+ *     changes       on the leader     as above
+ *     data format   on every member   during an upgrade, rejects with `oldMember` any command that a member's release
+ *                                     cannot decode
+ *     peers         on every member   passes the list to the transport
+ *
  * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared before use),
  * V12 (membership changes eventually take effect).
  */
@@ -52,6 +57,8 @@ interface ChangeRequest {
   transferAttempted: boolean;
 }
 
+type AttemptResult = 'proposed' | 'waiting' | ChangeRejection;
+
 /** A member's published name, or else the one in the member list. It is '' for an added member that has not started. */
 export function memberName({ memberAttributes }: StateMachine, { id, name }: MemberDescriptor): string {
   return memberAttributes.list().find((published) => published.id === id)?.name ?? name;
@@ -63,7 +70,7 @@ export class MembershipChanges {
   readonly #peers: PeersPort;
   readonly #proposals: Proposals;
   #queue: ChangeRequest[] = [];
-  /** A data format that every member is known to support. */
+  /** The data format of the applied state. Every member must store that state, and so supports the format. */
   #commonFormat = oldestDataFormat;
   /** Commands to reject in the next call of `advance`, because a member cannot decode them. */
   #unsupported: Pick<ChangeRequest, 'origin' | 'term'>[] = [];
@@ -79,62 +86,7 @@ export class MembershipChanges {
     this.#peers = peers;
   }
 
-  /** Queues a request on the leader, from a local client or a follower. */
-  enqueue(change: MemberChange, encoded: Uint8Array): void {
-    const command = decodeCommand(encoded);
-    if (command instanceof Error) return;
-    const { origin, caller } = command;
-    this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
-  }
-
-  /**
-   * Proposes that a newcomer takes the place with its name (`claim.ts`), or returns why not. A claim is not queued,
-   * because it rests on the newcomer's finding that the old member is gone, which would become outdated.
-   */
-  claim(claim: Claim, listedUrl: string | undefined, machine: StateMachine): ClaimRefusal | undefined {
-    const status = this.#raft.status();
-    const latest = status.membership ?? this.#applied;
-    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
-    const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
-    const next = applyClaim(latest, claim, {
-      ...this.#changeContext(status, machine),
-      listedUrl,
-      nameOf: (member) => memberName(machine, member),
-      isSilent: (id) =>
-        status.followers.some(({ member, silentTicks }) => member === id && silentTicks >= silentTicksMin),
-    });
-    if (typeof next === 'string') return next;
-    return this.#propose(next) ? undefined : 'busy';
-  }
-
-  /**
-   * Called on a follower with the first command of each batch that it has forwarded. A leader that is too old to decode
-   * the command would drop it silently, so it is rejected here.
-   */
-  onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
-    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
-  }
-
-  /**
-   * Whether some member may be unable to decode the command. `Proposer` groups commands into batches, and passes only
-   * the first of each to `rejectIfUnsupported` or `onForwarded`. So it begins a new batch with such a command.
-   */
-  needsFormatCheck(command: Command): boolean {
-    return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
-  }
-
-  /** Whether a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
-  rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
-    if (!this.needsFormatCheck(command)) return false;
-    const format = dataFormatOfCommand(command);
-    const members = this.#raft.status().membership?.members ?? this.#applied?.members ?? [];
-    const origin = peekOrigin(encoded);
-    if (origin === undefined || !members.some(({ id }) => this.#lacksFormat(id, format))) return false;
-    this.#unsupported.push({ origin, term: this.#raft.term });
-    return true;
-  }
-
-  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per turn. */
+  /** Does what is due of all three jobs. Call it once per turn. */
   advance(machine: StateMachine): void {
     this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
     if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
@@ -146,6 +98,42 @@ export class MembershipChanges {
       this.#latest = configuration;
       this.#appliedBytes = machine.configuration;
     }
+  }
+
+  /** Raft has the latest membership only until its entry is compacted. By then, it is the applied one. */
+  #latestMembership(status: RaftStatus): Membership | undefined {
+    return status.membership ?? this.#applied;
+  }
+
+  // ── changes ──
+
+  /** Queues a request on the leader, from a local client or a follower. */
+  enqueue(change: MemberChange, encoded: Uint8Array): void {
+    const command = decodeCommand(encoded);
+    // This does not happen, because this member has either encoded these bytes itself or decoded them before.
+    if (command instanceof Error) return;
+    const { origin, caller } = command;
+    this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
+  }
+
+  /**
+   * Proposes that a newcomer takes the place with its name (`claim.ts`), or returns why not. A claim is not queued,
+   * because it rests on the newcomer's finding that the old member is gone, which would become outdated.
+   */
+  claim(claim: Claim, listedUrl: string | undefined, machine: StateMachine): ClaimRefusal | undefined {
+    const status = this.#raft.status();
+    const latest = this.#latestMembership(status);
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
+    const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
+    const next = applyClaim(latest, claim, {
+      ...this.#changeContext(status, machine),
+      listedUrl,
+      nameOf: (member) => memberName(machine, member),
+      isSilent: (id) =>
+        status.followers.some(({ member, silentTicks }) => member === id && silentTicks >= silentTicksMin),
+    });
+    if (typeof next === 'string') return next;
+    return this.#propose(next) ? undefined : 'busy';
   }
 
   /** Responds to the client that requested an applied configuration entry, if it is local. */
@@ -164,14 +152,14 @@ export class MembershipChanges {
     const { authorizer } = machine;
     if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
     const { term } = this.#raft;
+    // This runs in a leader's first turn, so a queue that is left from an earlier term is dropped as a whole.
     if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
     for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
-    for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined)) {
-      this.#reject(request, 'permissionDenied');
-    }
-    this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
+    const isPermitted = ({ caller }: ChangeRequest): boolean => authorizer.checkRoot(caller) === undefined;
+    for (const request of this.#queue.filter((each) => !isPermitted(each))) this.#reject(request, 'permissionDenied');
+    this.#queue = this.#queue.filter(isPermitted);
     const status = this.#raft.status();
-    const latest = status.membership ?? this.#applied;
+    const latest = this.#latestMembership(status);
     if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
     const context = this.#changeContext(status, machine);
     const promotion = nextAutoPromotion(latest, context);
@@ -186,28 +174,37 @@ export class MembershipChanges {
   /** Rejects invalid requests until one is proposed or has to wait. */
   #proposeNext(latest: Membership, context: ChangeContext): void {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
-      const { change, origin } = request;
-      const changed = applyConfChange(latest, change, context, origin);
-      // A string is the reason for a rejection. There is then no new member list, so the format of any change applies.
-      const format = typeof changed === 'string' ? membershipDataFormat : dataFormatOfMembership(changed);
-      const next = latest.members.some(({ id }) => this.#lacksFormat(id, format)) ? 'oldMember' : changed;
-      // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
-      if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
-      if (typeof next === 'string') this.#reject(request, next);
-      else if (change.action === 'remove' && change.member === this.#raft.id) {
-        // The leader is to be removed, so it hands over to the best follower, which `NO_MEMBER` selects. If it still
-        // leads after that one attempt, the request fails.
-        if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
-          request.transferAttempted = true;
-          return;
-        }
-        this.#reject(request, 'unhealthy');
-      } else {
-        if (this.#propose(next)) this.#queue.shift();
-        return;
-      }
+      const result = this.#attempt(request, latest, context);
+      if (result === 'waiting') return;
+      if (result !== 'proposed') this.#reject(request, result);
       this.#queue.shift();
+      if (result === 'proposed') return;
     }
+  }
+
+  /** Proposes the request if that is possible now. Otherwise returns that it must wait, or the reason to reject it. */
+  #attempt(request: ChangeRequest, latest: Membership, context: ChangeContext): AttemptResult {
+    const { change, origin } = request;
+    const next = applyConfChange(latest, change, context, origin);
+    const isInvalid = typeof next === 'string';
+    // An invalid change has no new member list to check. A member too old for any change is still reported first.
+    const format = isInvalid ? membershipDataFormat : dataFormatOfMembership(next);
+    if (latest.members.some(({ id }) => this.#lacksFormat(id, format))) return 'oldMember';
+    // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
+    if (next === 'unhealthy' && this.#raft.status().followers.some((each) => each.isHealthUnknown)) return 'waiting';
+    if (isInvalid) return next;
+    if (change.action === 'remove' && change.member === this.#raft.id) return this.#handOverForRemoval(request);
+    return this.#propose(next) ? 'proposed' : 'waiting';
+  }
+
+  /**
+   * Starts a transfer to the best follower, which `NO_MEMBER` selects. The queue is not processed during a transfer, so
+   * a second call means that it has failed. Then, or if none can start, no follower is healthy enough to take over.
+   */
+  #handOverForRemoval(request: ChangeRequest): AttemptResult {
+    if (request.transferAttempted || !this.#raft.transferLeader(NO_MEMBER)) return 'unhealthy';
+    request.transferAttempted = true;
+    return 'waiting';
   }
 
   #propose(next: Membership | ChangeRejection): boolean {
@@ -235,10 +232,41 @@ export class MembershipChanges {
     };
   }
 
+  // ── data format ──
+
+  /**
+   * Whether the command must begin a batch, because `Proposer` looks only at the first command of each. That is so if
+   * some member may be unable to decode it, and for a membership change, which `Proposer` must pass to `enqueue`.
+   */
+  needsFormatCheck(command: Command): boolean {
+    return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
+  }
+
+  /**
+   * Called on a follower with the first command of each batch that it has forwarded. A leader that is too old to decode
+   * the command would drop it silently, so it is rejected here.
+   */
+  onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
+    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
+  }
+
+  /** Whether a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
+  rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
+    if (!this.needsFormatCheck(command)) return false;
+    const format = dataFormatOfCommand(command);
+    const members = this.#latestMembership(this.#raft.status())?.members ?? [];
+    const origin = peekOrigin(encoded);
+    if (origin === undefined || !members.some(({ id }) => this.#lacksFormat(id, format))) return false;
+    this.#unsupported.push({ origin, term: this.#raft.term });
+    return true;
+  }
+
   /** Whether the member's release is known not to support the data format. */
   #lacksFormat(member: MemberId, format: number): boolean {
     return (this.#peers.supportedFormat?.(member) ?? format) < format;
   }
+
+  // ── peers ──
 
   /**
    * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be
@@ -247,7 +275,7 @@ export class MembershipChanges {
    */
   #updatePeers(): void {
     const members = new Map(this.#applied?.members.map((member) => [member.id, member]));
-    const latest = this.#raft.status().membership ?? this.#applied;
+    const latest = this.#latestMembership(this.#raft.status());
     for (const member of latest?.members ?? []) members.set(member.id, member);
     if (members.size > 0) this.#peers.configure?.([...members.values()], membershipVersion(latest));
   }

@@ -104,9 +104,10 @@ export class Proposals {
   /** Fails the unsent commands for which this leader of `term` has no space. Each is checked once per term. */
   checkSpace(term: Term, hasSpace: (command: Command) => boolean): void {
     this.#unsent = this.#unsent.filter((proposal) => {
-      if (proposal.spaceTerm === term || hasSpace(proposal.command)) proposal.spaceTerm = term;
+      const fits = proposal.spaceTerm === term || hasSpace(proposal.command);
+      if (fits) proposal.spaceTerm = term;
       else this.#fail(proposal, 'noSpace');
-      return proposal.spaceTerm === term;
+      return fits;
     });
   }
 
@@ -118,8 +119,8 @@ export class Proposals {
   }
 
   /**
-   * Fails commands that the leader of `term` did not propose. They are not sent again. If the second copy were proposed
-   * and the rejection then arrived twice, the client would be told that an applied command had failed (K3).
+   * Fails commands that the leader of `term` did not propose. They are not sent again. If they were, the second copy
+   * might be proposed, and a duplicate of the rejection would tell the client that an applied command had failed (K3).
    */
   reject(seqs: readonly number[], term: Term, reason: ForwardRejection['reason']): void {
     for (const seq of seqs) {

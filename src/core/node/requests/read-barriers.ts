@@ -60,7 +60,8 @@ export class ReadBarriers {
 
   /**
    * Adds a barrier that only waits for `index` to be applied, without a round. Its timeout is a few milliseconds, so it
-   * ends by the next Raft tick, and the limit on waiting requests need not apply.
+   * ends by the next Raft tick, and the limit on waiting requests need not apply. `reply` is called on a timeout too,
+   * and the read then simply proceeds.
    */
   waitForIndex(
     index: Index,
@@ -103,9 +104,9 @@ export class ReadBarriers {
   }
 
   /**
-   * Completes the barriers whose read index is applied. A new leader's log can end before an earlier read index, which
-   * might then not be reached for long. But an entry of a later term follows all that was committed before, so it
-   * suffices too.
+   * Completes the barriers whose read index is applied. A read index can be above the commit index
+   * (`follower-commit.ts`), so a new leader's log can end before it, and might not reach it for long. But an entry of a
+   * later term follows all that was committed before, so it suffices too.
    */
   appliedTo(index: Index, term: Term): void {
     if (this.#confirmed.length === 0) return;

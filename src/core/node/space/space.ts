@@ -11,11 +11,19 @@
  * - The *quota*, a configured limit on the state's size. The first command that does not fit raises the alarm, and
  *   smaller ones are then rejected too, until enough is free.
  *
- * Before either happens, `HistoryLimit` compacts old revisions. If the users are divided into *teams*, each with its
- * own keys and leases, `Shares` also keeps one team from taking all the space.
+ * For example, with a quota of 1,000 MB:
  *
- * A member's *capacity* is the size of the state at which its shortage would begin. Its *safe capacity* leaves room for
- * a snapshot's second copy of the state, and its *disk capacity* does so on an otherwise empty disk.
+ *     used     event                  result
+ *     400 MB   a command of 700 MB    rejected without an alarm, since less than half is used (`alarmRatioMin`)
+ *     990 MB   a command of 20 MB     rejected, and the alarm is raised
+ *     990 MB   a command of 1 MB      rejected, because of the alarm
+ *     940 MB   deletes                the alarm stays: the 20 MB would fit, but not with 50 MB to spare
+ *     920 MB   more deletes           the alarm ends a few seconds later
+ *
+ * If the users are divided into *teams*, `Shares` also keeps each team within its *share* of the space.
+ *
+ * Before writes stop, `HistoryLimit` compacts old revisions. `#historyBounds` gives it the sizes to stay below.
+ *
  * Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 
@@ -36,15 +44,18 @@ import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
 import { Shares, type TeamSize } from './shares.ts';
 
-/** While less than this share of the quota is used, a command that does not fit is rejected without an alarm. */
+/** While less than this part of the quota is used, no alarm is raised. One huge command must not stop all others. */
 const alarmRatioMin = 0.5;
 /** With this much of the quota left, a request of any usual size fits. */
 const ampleQuotaBytes = 16 * 1024 * 1024;
-/** The alarm clears when the rejected command would fit with this share of the quota to spare. */
+/** The alarm ends when the rejected command would fit with this part of the quota to spare, the *margin*. */
 const clearMarginRatio = 0.05;
-/** After this many election timeouts in which every command would have fit, the margin alone ends the alarm. */
+/**
+ * The rejected command may never be sent again. So if none has failed to fit for this many election timeouts, only the
+ * margin must be free. In the header's example, 940 MB then ends the alarm too.
+ */
 const rejectionTimeouts = 60;
-/** A member with a shortage gets entries until the state exceeds its capacity by this share of the disk reserve. */
+/** A member with a shortage still gets entries until they have used this part of its disk reserve. */
 const overshootRatio = 1 / 2;
 /** A member with a new shortage gets entries for this many health intervals, so that its clients' requests can end. */
 const drainIntervals = 3;
@@ -58,9 +69,9 @@ export class Space {
   readonly #raft: Raft;
   readonly #health: Pick<Health, 'peers' | 'sendReports'>;
   readonly #machine: () => StateMachine;
-  /** The largest quota that a majority has. */
+  /** Each member has its own `options.quotaBytes`. Commands are checked against the largest that a majority allows. */
   #quotaBytes: number;
-  /** The largest state for which a majority has disk space and memory. */
+  /** A member's *capacity* is the state size at which its shortage begins. This is the largest that a majority has. */
   #capacityBytes = Number.POSITIVE_INFINITY;
   /** While the quota's alarm is raised, the size of the command that did not fit. Otherwise 0. */
   #rejectedBytes = 0;
@@ -69,7 +80,7 @@ export class Space {
   #hasMajorityRoom = true;
   /** The number of Raft ticks so far. */
   #ticks = 0;
-  /** The tick of the last command that did not fit, or of this member's election if that is later. */
+  /** The tick of the last command that did not fit. */
   #rejectionTick = 0;
   /** Since when this leader has had enough free quota to end the alarm. */
   #freedSinceMs: ActiveTime | undefined;
@@ -110,6 +121,10 @@ export class Space {
     return this.usedBytes + ampleQuotaBytes > this.#quotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false;
   }
 
+  get #isQuotaAlarmRaised(): boolean {
+    return this.#rejectedBytes > 0;
+  }
+
   /** Empty without teams. */
   get teamSizes(): readonly TeamSize[] {
     return this.#shares()?.sizes() ?? [];
@@ -118,7 +133,7 @@ export class Space {
   /** Why commands that grow the state are rejected, apart from an operator's alarm. */
   get alarmCause(): 'shortage' | 'quota' | undefined {
     if (this.#blockingMembers.length > 0) return 'shortage';
-    return this.#rejectedBytes > 0 ? 'quota' : undefined;
+    return this.#isQuotaAlarmRaised ? 'quota' : undefined;
   }
 
   /** The members for which a NOSPACE alarm is shown. A full quota is the leader's alarm. */
@@ -158,6 +173,7 @@ export class Space {
 
   tick(nowMs: ActiveTime): void {
     this.#ticks++;
+    // A follower does not see the leader's rejections. If it is elected, it assumes that one has just happened.
     if (this.#raft.role !== 'leader') this.#rejectionTick = this.#ticks;
     this.local.tick(nowMs);
     this.#updateMajority();
@@ -190,18 +206,25 @@ export class Space {
     const share = this.#judgeShare(command, bytes);
     // Each team has a little space for leases and locks that it gets even beyond the quota.
     if (share === 'guaranteed') return true;
-    // A team that exceeds its share is rejected without an alarm, which would stop the other teams too.
+    // A team that exceeds its share is rejected without an alarm, which would stop the other teams too. But if the
+    // whole quota is used, they cannot write either, and the alarm is due.
     if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
-    // While the alarm is raised, even a command that fits is rejected.
-    if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
+    const fits = this.usedBytes + bytes < this.#quotaBytes;
+    if (!fits) this.#onQuotaExceeded(bytes);
+    return fits && !this.#isQuotaAlarmRaised;
+  }
+
+  #onQuotaExceeded(bytes: number): void {
     this.#rejectionTick = this.#ticks;
-    if (this.#rejectedBytes === 0 && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
-    return false;
+    if (!this.#isQuotaAlarmRaised && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
   }
 
   #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
     const shares = this.#shares();
-    if (shares === undefined || (this.#rejectedBytes === 0 && shares.isAmple(bytes))) return 'within';
+    if (shares === undefined) return 'within';
+    // This shortcut saves examining the command if every team has room for it. During the alarm that is necessary all
+    // the same, because only a `guaranteed` command passes.
+    if (!this.#isQuotaAlarmRaised && shares.isAmple(bytes)) return 'within';
     return shares.judge(command, bytes);
   }
 
@@ -226,18 +249,17 @@ export class Space {
    * alarm, and without the delay they would find none.
    */
   #clearQuotaAlarm(nowMs: ActiveTime): void {
-    const isFreed = this.#raft.role === 'leader' && this.#rejectedBytes > 0 && this.#isQuotaFreed();
+    const isFreed = this.#raft.role === 'leader' && this.#isQuotaAlarmRaised && this.#isQuotaFreed();
     this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
   }
 
-  /**
-   * Whether the used share of the quota is, by the margin, below the share at which the alarm would be raised again.
-   * That is where the rejected command stops fitting, or the whole quota if no command has failed to fit for a while.
-   */
+  /** Whether the use is at least the margin below the level at which the alarm would be raised again. */
   #isQuotaFreed(): boolean {
     const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
-    const alarmRatio = isRecent ? Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes) : 1;
+    // In the header's example, the 20 MB stop fitting at 0.98 of the quota, so the alarm ends below 0.93.
+    const rejectionRatio = 1 - this.#rejectedBytes / this.#quotaBytes;
+    const alarmRatio = isRecent ? Math.max(alarmRatioMin, rejectionRatio) : 1;
     return this.usedBytes < (alarmRatio - clearMarginRatio) * this.#quotaBytes;
   }
 
@@ -263,10 +285,18 @@ export class Space {
   /**
    * History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. A
    * compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough.
+   *
+   * Installing a snapshot needs a second copy of the state, so only half of the disk space counts. For a state of 1 GB
+   * on a disk of 21 GB, of which 8 GB are free and 1 GB is the reserve:
+   *
+   *     capacity        8 GB     1 + 8 - 1, where the shortage would begin
+   *     safe capacity   4 GB     half of that
+   *     disk capacity   10 GB    about (21 - 1) / 2, the safe capacity if no other program used the disk
    */
   #historyBounds(): HistoryBounds {
     const safeCapacities = this.#ofVoters('safeCapacityBytes', Infinity);
-    // A compaction cannot free anything on a disk that another program has filled completely.
+    // Only the leader's bounds lead to a compaction. If another program has filled its disk completely, that would lose
+    // history without freeing anything, so free space then sets no bound.
     const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(safeCapacities);
     return {
       quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
@@ -295,6 +325,7 @@ export class Space {
     const peer = this.#health.peers.get(member);
     if (peer?.report?.space?.shortage === undefined || peer.shortageIntervals < drainIntervals) return false;
     if (!this.#hasMajorityRoom && isVoter(this.#raft.configuration, member)) return false;
+    // Reports do not include the reserve, so this member's stands in for the peer's.
     return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
   }
 

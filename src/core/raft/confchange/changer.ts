@@ -99,7 +99,7 @@ export function applyConfChange(
 
 /**
  * Returns the name under which an added member is listed. With a cluster file, only the machine with that name can then
- * take the place. The result is '', which any name can take, if another member has the name already.
+ * take the place. The result is '', which any name can take, without a cluster file or if another member has the name.
  */
 function reservedName(
   members: readonly MemberDescriptor[],

@@ -6,7 +6,8 @@
  * a txn are checked, including nested txns.
  *
  * Each `check` method returns a `Denial`, which is a string, or undefined if access is allowed. It begins with
- * `#restrictedUser`, which returns the same if the caller alone decides the result, and otherwise a `User` object.
+ * `#restrictedUser`. That returns a `Denial` for an invalid caller, undefined for one that may do anything, and
+ * otherwise the `User` object whose roles must be checked.
  * Invariants: A1 (roles limit access), A2 (unauthorized commands change nothing), A3 (teams are isolated).
  */
 import { unreachable } from '../../../base/assert.ts';
@@ -82,6 +83,7 @@ export class Authorizer {
   }
 
   checkRoot(caller: Caller | undefined): Denial | undefined {
+    // The callback is asked only about restricted users, and root is not one.
     return this.#check(caller, () => false);
   }
 
@@ -90,7 +92,7 @@ export class Authorizer {
     return this.#check(caller, () => true);
   }
 
-  /** Returns the keys that the caller may read, or undefined if it may read all. */
+  /** Returns the keys that the caller may read, or undefined if it may read all. An invalid caller gets no ranges. */
   readableRanges(caller: Caller | undefined): Ranges | undefined {
     const user = this.#restrictedUser(caller);
     if (typeof user !== 'object') return user === undefined ? undefined : [];
@@ -122,6 +124,7 @@ export class Authorizer {
     return (yield* this.#coversLease(ranges, id)) ? undefined : 'permissionDenied';
   }
 
+  /** Checks that the caller may read all of the keys. */
   *checkKeys(caller: Caller | undefined, keys: Iterable<Keyed>): Steps<Denial | undefined> {
     const user = this.#restrictedUser(caller);
     if (typeof user !== 'object') return user;

@@ -86,6 +86,7 @@ export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Arra
 
 /** Like `joinCommand`, but also grants the lease, which ends with the key (L18). It is rejected if the ID is in use. */
 export function grantAndJoinCommand(prefix: Uint8Array, lease: NewLease, value: Uint8Array | undefined): Txn {
+  // A new lease cannot have a key yet, so there is nothing to compare.
   return withLeases({ ...joinCommand(prefix, lease.id, value), compares: [], failure: [] }, [lease]);
 }
 
@@ -136,7 +137,8 @@ export function leaveCommand(key: Uint8Array, createRevision: number): Txn {
 
 /** Deletes the key of a call that failed, unless it was written after `writeRevision`, that call's last write (F10). */
 export function abandonCommand(key: Uint8Array, writeRevision: number): Txn {
-  return conditionalTxn({ ...createdAt(key, writeRevision), target: 'mod' }, deleteCommand(key));
+  const lastModifiedAt = { ...createdAt(key, writeRevision), target: 'mod' } as const;
+  return conditionalTxn(lastModifiedAt, deleteCommand(key));
 }
 
 /** Changes the key's value if it still has this token. */
@@ -169,7 +171,7 @@ export function modRevisionOf(state: QueueState, { key }: Candidate): number | u
 
 /**
  * Waits for a candidate to become the owner. It watches only its own key and its predecessor, so a release wakes two
- * waiters rather than the whole queue.
+ * waiters, the key's own and its successor's, rather than the whole queue.
  */
 export class QueueWaiter {
   readonly #hub: WatchHub;

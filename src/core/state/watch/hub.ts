@@ -7,8 +7,17 @@
  * - An *unsynced* watcher may have events from its `nextRevision` to its `lastRevision`. Its owner calls `pull`
  *   whenever the client can take more, until the watcher is synced again.
  *
- * A `pull` returns the events of several revisions, or else steps that read one *large* revision, in which more than
- * `scansPerStep` changes may match. A watcher's *span* is the range of such changes in the revision that woke it.
+ * For example, a watcher of the key `a` starts at revision 11:
+ *
+ *                                                  state      nextRevision   lastRevision
+ *     revision 11 changes b                        synced     11
+ *     revision 12 changes a, and `wake` is called  unsynced   12             12
+ *     revision 13 changes a, 14 changes b          unsynced   12             13
+ *     `pull` returns the events of 12 and 13       synced     15
+ *
+ * One revision can have a million changes. So a watcher notes its *span*: the positions from the first to the last
+ * change that matched it in the revision that woke it. Only those are scanned. If more than `scansPerStep` changes
+ * remain to be scanned, the revision is *large*, and `pull` returns steps that read it instead of its events.
  *
  * The history can have *gaps*, which are revisions that never existed in it (`skip.ts`), and `roundUp` moves a revision
  * past one. Streams, encoding and progress timers belong to the API layer.
@@ -78,9 +87,9 @@ export class WatchHub {
   #lastRead: CachedRead | undefined;
   /** Events delivered since this hub was created. */
   delivered = 0;
-  /** Number of watchers with events to pull. */
+  /** The number of registered watchers that are unsynced. */
   unsyncedCount = 0;
-  /** Set while unsynced watchers remain to be woken. Until then, a stream cannot assume its watchers are synced. */
+  /** Set while `wake` calls are outstanding. A watcher may then be unsynced although its owner has not been told. */
   waking = false;
   /** Changes scanned per step. A revision with more changes is read in steps. Tests lower it. */
   scansPerStep = scansPerStep;
@@ -104,7 +113,10 @@ export class WatchHub {
     return this.#revision;
   }
 
-  /** The revision to report for a watch that is created now. Without a start, it delivers all later changes (W3). */
+  /**
+   * The revision to report for a watch that is created now. A client may resume after it, so it must come before the
+   * watch's first event (W3). It is the current revision or, for a start in the past, the one before that start.
+   */
   createdRevision({ startRevision }: WatchSpec): number {
     const { revision } = this.#history;
     return startRevision === 0 ? revision : Math.min(revision, startRevision - 1);
@@ -122,6 +134,7 @@ export class WatchHub {
     const next = start === 0 ? this.#history.revision + 1 : start;
     const oldest = this.#oldestStart(next);
     if (oldest > next) return { type: 'compacted', compacted: oldest };
+    // The watcher begins unsynced unless `next` is after the revision in the last argument.
     const watcher = new Watcher(spec, range, wake, next, this.#advancingTo ?? this.#revision);
     watcher.id = ++this.#lastId;
     this.#watchers.add(watcher.id, watcher);
@@ -133,7 +146,8 @@ export class WatchHub {
   /**
    * Returns `start` if a watch may begin there, and otherwise the oldest revision at which it may. A client resumes at
    * the revision after the last that it has seen. If `start - 1` lies in a gap, the client has thus seen a history that
-   * was lost, and must read the keys again, as after a compaction (W9).
+   * was lost, and must read the keys again, as after a compaction (W9). If a skip led from revision 3 to 900, a watch
+   * may start at 4 or at 900, and any start between them gives 900.
    */
   #oldestStart(start: number): number {
     return Math.max(this.#history.compactRevision, this.#history.roundUp(start - 1), start);
@@ -181,6 +195,7 @@ export class WatchHub {
       this.#markUnsynced(from);
       return;
     }
+    // All watchers have read the cached events. Dropping them early keeps their garbage collection cheap.
     if (this.unsyncedCount === 0) this.#history.clearEventCache();
     const matches: Watcher[] = [];
     const pauses = new PauseCounter(this.scansPerStep);
@@ -194,14 +209,8 @@ export class WatchHub {
         const type = version > 0 ? 'put' : 'delete';
         this.#ranges.forEach(key, (watcher) => {
           if (revision < watcher.nextRevision || !watcher.wants(type)) return;
-          if (watcher.firstMatch === 0) {
-            watcher.firstMatch = revision;
-            watcher.matchFrom = at;
-            matches.push(watcher);
-          }
-          // A revision can have a million changes. The span [matchFrom, matchTo) saves `pull` from scanning them all.
-          if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
-          watcher.lastMatch = revision;
+          const isFirstMatch = noteMatch(watcher, revision, at);
+          if (isFirstMatch) matches.push(watcher);
         });
         if (pauses.due()) yield;
       }
@@ -209,7 +218,8 @@ export class WatchHub {
     // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
     this.#advancingTo = undefined;
     this.#revision = to;
-    const woken = this.#history.gapFrom(from) === undefined ? [] : this.#takeWatchersInGaps(from);
+    const woken = this.#history.gapFrom(from) === undefined ? [] : this.#unsyncWatchersInGaps(from);
+    // `commitMatches` is true only for a watcher that was synced until now. Others need no wake, or were cancelled.
     for (const watcher of matches) if (watcher.commitMatches()) woken.push(watcher);
     this.unsyncedCount += woken.length;
     this.waking = true;
@@ -223,9 +233,9 @@ export class WatchHub {
 
   /**
    * A watcher can start at a future revision, which a skip may then leave out. This makes such watchers unsynced and
-   * returns them, so that their next `pull` tells them.
+   * returns them, so that their next `pull` tells them. The caller counts and wakes them.
    */
-  #takeWatchersInGaps(from: number): Watcher[] {
+  #unsyncWatchersInGaps(from: number): Watcher[] {
     const found = [...this.#watchers.values()].filter(
       ({ isUnsynced, nextRevision }) =>
         !isUnsynced && nextRevision > from && this.#oldestStart(nextRevision) > nextRevision,
@@ -249,19 +259,25 @@ export class WatchHub {
     if (oldest > watcher.nextRevision) return { type: 'compacted', compacted: oldest };
     watcher.nextRevision = this.#history.roundUp(watcher.nextRevision);
     const first = watcher.nextRevision;
-    const largeRead = this.#isLarge(watcher, first) ? this.#readLarge(watcher, first) : undefined;
-    const { events, next } =
-      largeRead === undefined ? this.#read(watcher, bytesMax, compactRevision) : { events: [], next: first + 1 };
-    watcher.nextRevision = next;
-    if (watcher.nextRevision > watcher.lastRevision) {
-      // No later revision matches, so skip ahead. The watcher may be ahead of the hub if an advance is in progress.
-      watcher.nextRevision = Math.max(next, this.#revision + 1);
-      watcher.isUnsynced = false;
-      this.unsyncedCount--;
+    if (this.#isLarge(watcher, first)) {
+      const steps = this.#readLarge(watcher, first);
+      this.#moveTo(watcher, first + 1);
+      return { type: 'large', revision: first, steps };
     }
-    if (largeRead !== undefined) return { type: 'large', revision: first, steps: largeRead };
+    const { events, next } = this.#read(watcher, bytesMax, compactRevision);
+    this.#moveTo(watcher, next);
     this.delivered += events.length;
     return { type: 'events', revision: watcher.nextRevision - 1, events };
+  }
+
+  /** Records that the watcher has read all revisions before `next`, and makes it synced if no later one matches. */
+  #moveTo(watcher: Watcher, next: number): void {
+    watcher.nextRevision = next;
+    if (next <= watcher.lastRevision) return;
+    // It skips to the hub's revision, unless it is ahead of that because an advance is in progress.
+    watcher.nextRevision = Math.max(next, this.#revision + 1);
+    watcher.isUnsynced = false;
+    this.unsyncedCount--;
   }
 
   /** Captures the changes immediately, because compaction may remove them from the history before they are read. */
@@ -311,16 +327,16 @@ export class WatchHub {
     const events: EventView[] = [];
     let bytes = 0;
     const changed = this.#findChanged(watcher, first, last);
-    // If the key index has listed the revisions that changed the watcher's keys, `pop` visits only those, oldest first.
-    // Otherwise `changed` is undefined, and every revision is scanned.
+    // Without a list of the revisions that matter, every revision is scanned, so their number needs a limit.
     const end = changed === undefined ? Math.min(last + 1, first + watchRevisionsPerPullMax) : last + 1;
-    let next = changed === undefined ? first : (changed.pop() ?? end);
-    let scanned = 0;
-    for (; next < end && bytes < bytesMax; next = changed === undefined ? next + 1 : (changed.pop() ?? end)) {
-      if (events.length >= eventsPerPullMax || scanned >= watchRevisionsPerPullMax) break;
+    let next = takeNextRevision(changed, first, end);
+    // A revision can have many changes, so the same limit also applies to those.
+    let scannedChanges = 0;
+    for (; next < end && bytes < bytesMax; next = takeNextRevision(changed, next + 1, end)) {
+      if (events.length >= eventsPerPullMax || scannedChanges >= watchRevisionsPerPullMax) break;
       if (next > first && this.#isLarge(watcher, next)) break;
       const candidates = this.#eventsFor(watcher, next);
-      scanned += candidates.length;
+      scannedChanges += candidates.length;
       for (const event of candidates) {
         if (!watcher.wants(event.type) || !watcher.covers(event.key)) continue;
         const view = event.view(watcher.spec.prevKv);
@@ -340,14 +356,16 @@ export class WatchHub {
    * first. Returns undefined if a scan is cheaper.
    */
   #findChanged({ range }: Watcher, first: number, last: number): number[] | undefined {
-    const countMax = Math.floor(Math.min(last - first, watchRevisionsPerPullMax) / scansPerLookup);
-    return countMax > 0 ? this.#history.revisionsThatChanged(range, first, last, countMax) : undefined;
+    const scanCost = Math.min(last - first, watchRevisionsPerPullMax);
+    const lookupsMax = Math.floor(scanCost / scansPerLookup);
+    return lookupsMax > 0 ? this.#history.revisionsThatChanged(range, first, last, lookupsMax) : undefined;
   }
 
   /**
    * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume
    * at their position, or get `compacted` on their next pull. If the old state was corrupt, the revision may decrease,
-   * and every watcher is woken because the events it received are invalid.
+   * and every watcher is woken because the events it received are invalid. A synced one has nothing to pull, but its
+   * owner, such as a waiter for a lock, can then read the state again.
    */
   replaceHistory(history: History, wasCorrupt = false): void {
     if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
@@ -377,6 +395,24 @@ export class WatchHub {
     this.unsyncedCount += woken.length;
     for (const watcher of woken) if (!watcher.cancelled) watcher.wake(watcher);
   }
+}
+
+/** Notes that the change at position `at` of `revision` matches. Returns whether it is the first in this advance. */
+function noteMatch(watcher: Watcher, revision: number, at: number): boolean {
+  const isFirst = watcher.firstMatch === 0;
+  if (isFirst) {
+    watcher.firstMatch = revision;
+    watcher.matchFrom = at;
+  }
+  // [matchFrom, matchTo) becomes the span, which is kept only for the first matching revision.
+  if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
+  watcher.lastMatch = revision;
+  return isFirst;
+}
+
+/** The next revision to read: the oldest that is left in `changed` if there is such a list, and otherwise `inOrder`. */
+function takeNextRevision(changed: number[] | undefined, inOrder: number, end: number): number {
+  return changed === undefined ? inOrder : (changed.pop() ?? end);
 }
 
 /** An event's size on the wire, with a fixed estimate for its numeric fields and tags. It only bounds a pull. */

@@ -17,7 +17,7 @@ interface RangeNode<T> {
   left: RangeNode<T> | undefined;
   right: RangeNode<T> | undefined;
   height: number;
-  /** The highest `to` in this subtree. */
+  /** The highest `to` in this subtree, or undefined if one of its ranges has no upper bound. */
   highestTo: ByteString | undefined;
 }
 
@@ -64,6 +64,7 @@ function isExact(range: Interval): boolean {
   return to !== undefined && to.length === from.length + 1 && to.endsWith('\0') && to.startsWith(from);
 }
 
+/** Visits the tree in order. It recurses into the left subtree, and continues its loop with the right one. */
 function visitMatches<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (watcher: T) => void): void {
   for (let at = node; at !== undefined;) {
     if (at.highestTo !== undefined && at.highestTo <= key) return;

@@ -232,6 +232,9 @@ export interface Skip {
   readonly revision: number;
 }
 
+// After a loss of history, as in a restore from a backup, a client may hold a lock of which the cluster knows nothing.
+// So new locks *wait* until the TTL of any such lock must have ended. The next four commands manage that wait.
+
 /** Tells the next leader of a loss of history. It is never proposed, but written into the log of the new cluster. */
 export interface Recover {
   readonly type: 'recover';
