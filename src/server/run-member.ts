@@ -118,6 +118,7 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
         throw removedError(config);
       }
       const { self } = identity;
+      // The data is from an earlier run, unless the directory is empty (`fresh`) or enrolling has just filled it.
       hasExistingData = !self.fresh && !identity.hasEnrolled;
       // Node compiles its socket modules on first use, which is slow. Yield, so that the event loop is not blocked.
       await nextIteration();
@@ -128,7 +129,7 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
       await confirmIdentity(config, self, peerPort, watch, stop);
       stop.throwIfAborted();
 
-      // 5. Record this boot, and load the backend and the WAL.
+      // 5. Record this boot, and load the backend and the WAL. That writes to the directory, so its past is read first.
       const past = { isCopy: await isCopiedDirectory(paths), lastWriteMs: await readLastWriteMs(paths) };
       const member = await loadMember({ ...options, peerPort, lock, ...past }, self, stop);
       startLimit.dispose();

@@ -1,7 +1,13 @@
 /**
  * Assembles a member from what startup has loaded, and runs it until `shutDown` has stopped it. The constructor builds
  * the parts from the inside out: the node, the tasks that look after its disk, and the API. `run` then starts them in
- * that order, so that clients reach only a member that can serve them.
+ * that order, so that clients reach only a member that can serve them. The member passes these phases:
+ *
+ *     Phase       Reached when                                                          In
+ *     listening   it takes part in Raft, and has opened its client ports                `run`
+ *     current     it has caught up with the cluster, and so serves requests             `#publishWhenCurrent`
+ *     published   it has written its name and client URLs to the cluster's member list  `#publishWhenCurrent`
+ *     ready       it has done the last tasks of a start, and tells its supervisor       `#becomeReady`
  *
  * After a disk failure or a bug, a response could promise what the member has not stored. So the process exits at once,
  * even during a shutdown, and the next start replays the WAL.
@@ -83,9 +89,9 @@ export interface RunningMemberDeps {
   readonly recentLines: RecentLines;
   /** Whether the data directory has been copied since it last served. */
   readonly isCopy: boolean;
-  /** When it was last written before this start. */
+  /** When the data directory was last written before this start. The node checks the wall clock against it. */
   readonly lastWriteMs: number | undefined;
-  /** Called once, when the member has published its name and client URLs, and serves clients. */
+  /** Tells the supervisor. Called once: when the member is ready, or earlier if it lacks the space to catch up. */
   readonly ready: (clientUrls: readonly string[], confirmLeadership: () => Promise<boolean>) => void;
 }
 
@@ -102,6 +108,7 @@ export class RunningMember {
   readonly #membershipTracker: MembershipTracker;
   readonly #integrity: DiskIntegrity;
   readonly #logins: Logins;
+  /** Files outside the data directory that tell a later cluster on this machine until when locks may be held. */
   readonly #lockMarkers: LockMarkers;
   /** Remembers the client files that operators have withdrawn, because older data would make them valid again. */
   readonly #withdrawals: Withdrawals;
@@ -109,10 +116,10 @@ export class RunningMember {
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #result = Promise.withResolvers<ServingResult>();
-  /** Whether this is the first start of a member without any data. */
+  /** Whether this is the first start of a member without any data. An empty store has revision 1. */
   readonly #wasEmpty: boolean;
   #isStopping = false;
-  #hasReportedStart = false;
+  #hasNotifiedSupervisor = false;
   #clientUrls: readonly string[] = [];
 
   constructor(deps: RunningMemberDeps, state: BootState) {
@@ -158,12 +165,13 @@ export class RunningMember {
     const { storage, hardState, base, needsSnapshot, divergence, membership } = booted;
     if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
     const options = buildNodeOptions(config, booted, metrics, {
+      // The markers found at this start show whether an earlier cluster's locks may still be held.
       predecessor: this.#lockMarkers,
       lastWriteMs,
-      // A copied directory may lack writes. By the time `#becomeReady` sets `isPublished`, it is up to date again.
-      isCopy: () => isCopy && !this.#member.isPublished,
+      // A copied directory may lack writes. Once the member is ready, it is up to date again.
+      isCopy: () => isCopy && !this.#isReady,
     });
-    const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#member.isPublished);
+    const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#isReady);
     const observe = (entry: Entry, commands: readonly AppliedCommand[]): void => {
       report(entry, commands);
       this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
@@ -314,7 +322,7 @@ export class RunningMember {
 
   /**
    * Notes on disk that this member's history has diverged, so that its data is kept after a restart (R17). If that
-   * fails, only this process knows of it, and so must not exit.
+   * fails, the process keeps running, because an exit would lose the only record of the divergence.
    */
   #recordDivergence(reason: string): void {
     const { config, booted, log } = this.#deps;
@@ -333,8 +341,9 @@ export class RunningMember {
     this.#loop.start(this.#node);
     try {
       const { config, peerPort, booted, credentials } = this.#deps;
-      // 1. Take part in Raft. The next two steps are slow in a new process, and `space.measure` may trigger a full
-      // garbage collection. Together they could delay heartbeats, so the node gets a turn between them.
+      // 1. Prepare the listeners and start the monitors, while the node already takes part in Raft. `createListeners`
+      // is slow in a new process, and `space.measure` may trigger a full garbage collection. Together they could delay
+      // heartbeats, so the node gets a turn between them.
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
       await this.space.measure();
@@ -354,12 +363,13 @@ export class RunningMember {
       void this.#member.holdTimer.sample();
       this.#every(sampleIntervalMs, () => void this.#member.holdTimer.sample());
       this.#clientUrls = await this.#listen();
+      // A shutdown closes the listeners. One that was requested while they were being opened begins only now.
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
       this.#startAutoCompaction();
 
       // 4. Tell the cluster the client URLs, and the supervisor that the member is ready.
-      this.#every(leaderPollMs, () => this.#reportStartedIfOutOfSpace());
+      this.#every(leaderPollMs, () => this.#notifySupervisorIfOutOfSpace());
       void this.#publishWhenCurrent();
       return await this.#result.promise;
     } finally {
@@ -412,7 +422,6 @@ export class RunningMember {
     return clientUrls;
   }
 
-  /** Once this member has caught up, *publishes* it: writes its name and client URLs to the cluster's member list. */
   async #publishWhenCurrent(): Promise<void> {
     await this.#member.catchUp.whenCurrent();
     const { log, isCopy } = this.#deps;
@@ -421,14 +430,20 @@ export class RunningMember {
     if (await publish(publication, () => this.#isStopping)) await this.#becomeReady();
   }
 
-  /** Does what needs a member that is up to date and can write, and then reports that it is ready. */
+  /** Despite its name, `isPublished` is set only when the member is ready. */
+  get #isReady(): boolean {
+    return this.#member.isPublished;
+  }
+
+  /** Does the tasks that need a member that is current and can write, and then reports that it is ready. */
   async #becomeReady(): Promise<void> {
     const logRecovery = createRecoveryLog(this.#member, this.#deps.log);
     logRecovery();
     this.#every(markerIntervalMs, logRecovery);
     await this.#withdrawals.deleteAgain(this.#member, this.#deps.log);
-    // A new cluster may have replaced another, and then delays puts with a lease at first. A script expects every write
-    // to work once the cluster is ready. So the member serves during that wait, but reports readiness after it.
+    // A new cluster may have replaced another, whose clients still believe in their locks. Any key with a lease may be
+    // such a lock, so puts with a lease wait for `leasedKeysMs` at first. A script expects every write to work once the
+    // cluster is ready. So the member serves during that wait, but reports readiness after it.
     while (this.#wasEmpty && this.#member.recoveryWait.leasedKeysMs > 0) {
       await sleep(leaderPollMs);
       if (this.#isStopping) return;
@@ -443,31 +458,31 @@ export class RunningMember {
     if (clusterFile !== undefined) void announcePeerUrls(this.#member, [clusterFile.url], () => this.#isStopping);
     // The same message as in etcd, because scripts wait for it.
     this.#deps.log.info('ready to serve client requests');
-    this.#reportStarted();
+    this.#notifySupervisor();
   }
 
   /**
-   * The markers tell a later cluster on this machine for how long locks may be held (`LockMarkers`). Those found at the
-   * start may show locks of an earlier cluster. Until this member is ready, the wait for these may not have begun, so
-   * the markers must keep their time.
+   * Makes the markers cover this cluster's locks, and those that an earlier cluster may have left. The node waits for
+   * the latter (`recoveryWait.locksMs`), but that wait may not have begun before this member is ready. If the markers
+   * found at the start were removed by then, another start could grant a lock that is still held.
    */
   #updateLockMarkers(): Promise<void> {
-    const foundMs = this.#member.isPublished ? 0 : this.#lockMarkers.locksLeftMs();
-    return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundMs));
+    const foundLeftMs = this.#isReady ? 0 : this.#lockMarkers.locksLeftMs();
+    return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundLeftMs));
   }
 
   /**
    * A member that is out of space cannot catch up, so it may not be ready for hours. A supervisor would give up waiting
-   * and stop it, although it still votes and forwards renewals. So it counts as started.
+   * and stop it, although it still votes and forwards renewals. So the supervisor is notified at once.
    */
-  #reportStartedIfOutOfSpace(): void {
+  #notifySupervisorIfOutOfSpace(): void {
     const { catchUp, isCutOff } = this.#member;
-    if (catchUp.phase === 'outOfSpace' && this.#node.raft.leader !== NO_MEMBER && !isCutOff) this.#reportStarted();
+    if (catchUp.phase === 'outOfSpace' && this.#node.raft.leader !== NO_MEMBER && !isCutOff) this.#notifySupervisor();
   }
 
-  #reportStarted(): void {
-    if (this.#hasReportedStart) return;
-    this.#hasReportedStart = true;
+  #notifySupervisor(): void {
+    if (this.#hasNotifiedSupervisor) return;
+    this.#hasNotifiedSupervisor = true;
     this.#deps.ready(this.#clientUrls, () => this.#confirmLeadership());
   }
 
@@ -481,6 +496,7 @@ export class RunningMember {
     );
   }
 
+  /** Runs `task` on its own timer until `run` ends. Frequent tasks use `#loop.every`, which saves a wake-up. */
   #every(periodMs: number, task: () => void): void {
     this.#timers.push(setInterval(task, periodMs));
   }

@@ -1,8 +1,12 @@
 /**
  * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot
  * counter. A lost backend is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL
- * or identity, or data from a newer release, fails the start with an error that names the file. A failure before step 5
- * leaves the directory unchanged. `datadir/paths.ts` describes the files, such as IDENTITY, MEMBERS and PEERS.
+ * or identity, or data from a newer release, fails the start with an error that names the file.
+ * `datadir/paths.ts` describes the files, such as IDENTITY, MEMBERS and PEERS.
+ *
+ * Steps 1 to 4 of `openMember` decide whether the member can start. They change no data, so a failure has nothing to
+ * undo. Opening does write to files, however: LevelDB updates its own, and the WAL repairs its end after a crash.
+ * Step 5 records the new boot, and only the later steps act on the decisions.
  * Invariants: S2 (corrupt data is never used), S3 (corrupt members are repaired or stop), S6 (wrong data directories
  * are rejected), S7 (data is kept until durably replaced), R13 (no participation after data loss), R11 (atomic snapshot
  * installation), D5 (formats are declared before use).
@@ -108,7 +112,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const { notice = () => undefined, walProvider = FsWal, hook = noHook, scheduler = new Scheduler() } = options;
   const files = memberPaths(paths.member);
 
-  // 1. Check the identity and the file formats. Nothing changes before step 5, so a failure has nothing to undo.
+  // 1. Check the identity and the file formats.
   const existing = await inspectDataDir(paths);
   if (existing === undefined) throw new DataDirError('missing', paths.member, 'no member found');
   const previous = existing.identity;
@@ -136,25 +140,31 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one
   //    is needed. The *quarantine* holds backends that earlier starts found unusable. One of them may be usable again.
-  const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
+  const lastIndex = base.index + entries.length;
+  const quarantine = await BackendQuarantine.open(generation.backend, lastIndex, notice);
+  // The choice     Meaning                                                  The state comes from
+  // intact         the current backend fits the WAL                         that backend
+  // quarantined    it does not, but a quarantined one does                  the quarantined backend
+  // lost           it is missing or unusable, and is replaced               the WAL if complete, or else a peer
+  // waiting        it is empty, and the WAL no longer begins at index 1     a peer
   const choice = await chooseBackend(found, log.loaded, previous, quarantine, scheduler, options.checkMemory);
-  const applied = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
+  const loadedState = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
   const membership =
-    newerMembership(findMembership(applied?.configuration, entries), existing.membership) ?? options.initial;
+    newerMembership(findMembership(loadedState?.configuration, entries), existing.membership) ?? options.initial;
   if (membership === undefined) {
     const text = 'no member list found in the backend, the WAL or the MEMBERS file; pass --initial-cluster once';
     throw new DataDirError('missing', paths.member, text);
   }
-  const needsSnapshot = applied === undefined && base.index > 0;
+  const needsSnapshot = loadedState === undefined && base.index > 0;
   if (needsSnapshot && !membership.configuration.voters.some((id) => id !== previous.memberId)) {
-    const reason = 'reason' in choice ? choice.reason : '';
+    const reason = choice.type === 'lost' || choice.type === 'waiting' ? choice.reason : '';
     const lost = `the backend is lost (${reason}), the log no longer begins at 1, and no other member can send one`;
     const remedy = 'nothing was changed: repair its files, or restore a backup';
     throw new DataDirError('damaged', generation.backend, `${lost}; ${remedy}`);
   }
   await PeerSecretsFile.open(files.secrets, previous.memberId);
 
-  // 5. Record the new boot and data format. They are durable before anything else changes or is sent.
+  // 5. Record the new boot, and at least this release's base data format, before anything else changes or is sent.
   const identity = nextBoot(previous);
   await writeIdentity(files.identity, identity, { assertOwned: () => assertUnchanged(paths, previous) });
   // A process that takes the directory over writes its own boot to IDENTITY. `assertOwned` rejects from then on.
@@ -164,16 +174,21 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const knownBoots = await KnownBoots.open(files.peers);
   const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
   for (const writer of [knownBoots, secrets, quarantine]) writer.assertOwned = assertOwned;
-  // If the member last ran on another host, the lock does not prove that its process has exited. Fence that process off
-  // by replacing the segment files that it has open. IDENTITY was written first, so that the process stops
-  // acknowledging its writes.
+
+  // 6. If the member last ran on another host, the lock does not prove that its process has exited. Fence that process
+  //    off by replacing the segment files that it has open. IDENTITY was written first, so that the process stops
+  //    acknowledging its writes.
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await assertOwned();
     log = await walProvider.open(generation.log, { identity: previous, scheduler, lastAtLeast, shouldFence: true });
+    // Entries that it has added since step 3 are now in `log`. But if it has trimmed the log, `choice` may not fit.
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
+  // This notes which run of the operating system this is, for the next start's `lastRanHere`.
   await recordKernelBoot(paths);
+
+  // 7. Bring the small files and the backend into the state that step 4 has chosen.
   await secrets.saveIfNew();
   const warning = await refreshMembers(files.members, membership, assertOwned);
   if (warning !== undefined) notice(warning);
@@ -189,16 +204,18 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (!opened.includes(backend)) opened.push(backend);
   if (message !== undefined) notice(message);
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
-  if (applied !== undefined) {
-    // A backend that is at least as recent lets the quarantine delete the unusable ones.
-    quarantine.onBackendWritten(applied.appliedIndex);
+  if (loadedState !== undefined) {
+    // The backend is durable up to this index, as after a write. The quarantine deletes its own if none can be newer.
+    quarantine.onBackendWritten(loadedState.appliedIndex);
     // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of
     // the state.
     for (const path of await removeOtherGenerations(paths.member, identity.generation, assertOwned)) {
       notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
     }
   }
-  const machine = applied ?? new StateMachine(randomInt(2 ** 32));
+
+  // 8. Assemble the result.
+  const machine = loadedState ?? new StateMachine(randomInt(2 ** 32));
   const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend };
   const storage = new MemberStorage(
     { paths, identity, ownership, membership, quarantine, scheduler, walProvider, notice, hook },
@@ -232,7 +249,10 @@ async function checkFormats({ backend, log }: GenerationPaths, scheduler: Schedu
   await checkWalFormat(log);
 }
 
-/** Lists the files beside the WAL and the backend, each with the way in which `DiskRepair` rewrites it from memory. */
+/**
+ * Lists the files beside the WAL and the backend, each with the way in which `DiskRepair` rewrites it from memory. A
+ * scrub expects `title` in a file's first line. The files without one are markers, which only have to exist.
+ */
 async function listSmallFiles(
   files: MemberPaths,
   { storage, knownBoots, secrets }: Pick<BootResult, 'storage' | 'knownBoots' | 'secrets'>,

@@ -6,8 +6,8 @@
  * Invariants: S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no participation after
  * data loss).
  *
- * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster
- * again.
+ * The FORCED file records that the last start had the flag, so that a flag that is left in place does not shrink
+ * the new cluster again.
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -96,7 +96,8 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
     throw cannotForce('damaged', 'its state is incomplete; use another member, or `leasehold restore` with a snapshot');
   }
 
-  // 2. Copy the backend to the next generation. Its ID keeps some bits of the old one, so that the flags still match.
+  // 2. Copy the backend to the next generation. The new cluster ID keeps some bits of the old one, so that later
+  //    starts still recognize the flags from which the old one was derived.
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   storage.setNextClusterId(clusterId);
   const source = await openSnapshot(storage.current.backend);

@@ -6,6 +6,8 @@
  * 2. `#stageBackend` writes that snapshot as a new backend.
  * 3. `MemberStorage.replaceDamaged` copies the later log entries, and commits by replacing IDENTITY.
  *
+ * Until then, the snapshots for peers and backups come from memory too, so this class also opens those.
+ *
  * Invariants: S7 (data is kept until durably replaced), S10 (safe disk repair from memory), S11 (periodic checks find
  * file damage).
  */
@@ -72,7 +74,7 @@ export class DiskRepair {
 
   /**
    * Checks cheaply whether IDENTITY, the WAL or the backend has been deleted. Returns true if the caller should start a
-   * `scrub`, which then reports the damage.
+   * `scrub`, which then reports the damage. If damage is known already, the repair that follows needs no scrub.
    */
   async checkForMissingFiles(): Promise<boolean> {
     const { member } = this.#paths;
@@ -83,17 +85,23 @@ export class DiskRepair {
       join(generationPaths(member, identity.generation).backend, 'CURRENT'),
     ];
     const found = await Promise.all(paths.map(pathExists));
-    const missing = paths[found.indexOf(false)];
-    if (missing === undefined || current !== this.#storage.current) return false;
-    // A full disk has marked this generation as damaged. So `scrub` skips it, and the loss must be reported here.
-    if (this.isOnlyDiskFull) current.backend.owner.onDamage(`${missing} is missing`);
+    const missing = paths.find((_, index) => !found[index]);
+    // A generation that has been replaced during the check is removed on purpose.
+    const isReplaced = current !== this.#storage.current;
+    if (missing === undefined || isReplaced) return false;
+    if (this.isOnlyDiskFull) {
+      // `scrub` skips a generation that has found the disk full, so the loss is reported here. The backend's callback
+      // marks the whole generation as damaged, whichever file is missing.
+      current.backend.owner.onDamage(`${missing} is missing`);
+    }
     return this.damage === undefined;
   }
 
   /** Reads and verifies all files, and reports damage to `callbacks.onDamage`. Rejects on any other error. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
-    // While a small file awaits its repair, they are not checked: it could be replaced between the read and the report.
-    const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
+    // A repair could rewrite a small file between this read and the report. So none is checked while one is pending.
+    const isRepairPending = this.#storage.smallFileDamage !== undefined;
+    const first = isRepairPending ? undefined : (await findDamagedFiles(this.#smallFiles))[0];
     if (first !== undefined) {
       this.#storage.smallFileDamage = first.description;
       this.callbacks.onDamage(first.description);
@@ -120,7 +128,8 @@ export class DiskRepair {
     this.#storage.smallFileDamage = undefined;
     if (this.#storage.current.damage === undefined) return;
     const machine = this.#requireState();
-    // `sizeBytes`, the size counted against the quota, is an upper bound on the size on disk.
+    // The new backend needs at most `sizeBytes`, the size counted against the quota. The new WAL needs a segment and
+    // its spare.
     await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
     const release = await this.#storage.stage.reserve();
     if (release === undefined) throw new Error('a snapshot is arriving, which will replace the damaged files');
@@ -145,6 +154,7 @@ export class DiskRepair {
     } catch (error) {
       if (current.damage === undefined) throw error;
     }
+    // A long command takes several turns to apply, and a snapshot must not have only a part of it.
     while (!this.#requireState().isBetweenEntries) await sleep(pollMs);
     return open(this.#toSource(this.#requireState().snapshot()));
   }
@@ -162,13 +172,12 @@ export class DiskRepair {
 
   /**
    * Requires `bytes` in addition to the disk reserve. After a full disk, the repair may use the reserve, because it
-   * ends the shortage.
+   * ends the shortage. It then leaves only `walSegmentBytes` free, which is what it writes between two checks.
    */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
-    const missingMiB = Math.ceil(
-      (bytes + (this.isOnlyDiskFull ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20,
-    );
+    const keptFreeBytes = this.isOnlyDiskFull ? walSegmentBytes : reserveBytes;
+    const missingMiB = Math.ceil((bytes + keptFreeBytes - freeBytes) / 2 ** 20);
     if (missingMiB > 0) {
       throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
     }
@@ -187,21 +196,22 @@ export class DiskRepair {
   }
 
   /**
-   * Takes the snapshot for the new backend, and pauses backend writes. Each write is a batch with the changes since the
-   * previous batch. If the snapshot were taken at another index than the end of a batch, the next batch would not fit
-   * the new backend. So this waits until the two indexes are equal. The paused batch then fits either backend.
+   * Takes the snapshot for the new backend, and pauses backend writes. Each write is a *batch* with the changes since
+   * the previous one. If the last batch ended at index 100, the next has the changes from 101 on. It is held back until
+   * the repair ends, and then goes to the new backend, or to the old one after a failure. To fit both, the snapshot
+   * must be at exactly 100. So this waits until the state is *aligned*: it has applied nothing since the last batch.
    */
   async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
     const storage = this.#storage;
     let snapshot: StateSnapshot | undefined;
-    // `suffix.base` is the applied index of the last batch that was passed to the backend.
     const takeIfAligned = (): void => {
-      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== storage.current.suffix.base) {
-        return;
-      }
+      const lastBatchIndex = storage.current.suffix.base;
+      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== lastBatchIndex) return;
       snapshot = machine.snapshot();
+      // This holds back the next batch at once. `replaceDamaged` later waits for the one that is being written.
       void storage.backendWrites.close();
     };
+    // A busy member is aligned only at the moment when a batch starts. An idle one starts no batch, so it is polled.
     storage.onBackendWrite = takeIfAligned;
     try {
       for (let waitedMs = 0; ; waitedMs += pollMs) {

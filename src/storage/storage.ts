@@ -1,36 +1,32 @@
 /**
- * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that
- * memory after a restart, and so that it keeps its promises to Raft.
+ * Holds a member's open files, passes the node's writes to them, and replaces them at a snapshot install or a repair.
+ * `boot.ts` opens them, and docs/internals/storage.md gives an overview of this folder.
  * Invariants: D3 (replay is idempotent), D5 (formats are declared before use), R10 (quorums use the latest
  * configuration), R11 (atomic snapshot installation), R13 (no participation after data loss), S1 (acknowledged writes
  * survive power loss), S2 (corrupt data is never used), S4 (failed syncs are never acknowledged), S7 (data is kept
  * until durably replaced), S10 (safe disk repair from memory).
  *
- * As in etcd, there are two parts:
- * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
- * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB.
- *   Key versions are in append-only files next to it, or in LevelDB if a restore or a data format below 5 put them
- *   there. The node writes the backend in atomic batches (D3), and then trims the WAL.
- *
- * At startup, `bootMember` loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
- * checksummed (S2). A damaged backend is rebuilt from a complete WAL or from a peer. A damaged WAL stops the member
- * from starting, because it may have lost a vote or an acknowledged entry (R13). `Ownership` keeps two processes from
- * writing.
- *
- * A WAL and its backend form a generation, `gen-<n>` in the data directory. The IDENTITY file names the current one.
- * Installing a snapshot (`snapshot/`) or repairing damage (`scrub/`, `repair.ts`) builds the next generation, and then
- * commits it by atomically replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect
- * (R11, S10).
+ * The write-ahead log (`wal/`) holds Raft's entries and hard state, and the backend (`backend/`) the applied state as
+ * of some log index. The two form a *generation*, `gen-<n>` in the data directory. The IDENTITY file names the current
+ * one. An install (`snapshot/`) or a repair (`repair.ts`) builds the next, and commits it by atomically replacing
+ * IDENTITY. After a crash, exactly one complete generation is therefore in effect (R11, S10).
  *
  * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an
  * older release refuses to start instead of treating the data as damaged (S7).
  *
- * The WAL's encoding and replay, and etcd's file format for backups, do no I/O and are in `src/storage/format`.
+ * A failed write is normally fatal (S4). But if the files are damaged, memory may hold the only intact copy, and an
+ * exit does not free a full disk. In both cases the generation counts as *damaged* until a repair replaces it:
  *
- * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node decides what to
- * write. A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may
- * hold the only intact copy. A write that finds the disk full is not fatal either: the same repair replaces the
- * generation when there is space again.
+ *     State                   A WAL write             A backend write             Trimming the WAL
+ *     intact                  is fatal if it fails    is fatal if it fails        is done
+ *     damaged                 is still attempted      is still attempted          is put off while there is space
+ *     - a WAL write failed    waits for the repair    is as above                 is as above
+ *     - backend abandoned     is as above             only reports success        is never done
+ *     being repaired          waits at the commit     waits for the repair        is as above
+ *     installing a snapshot   is not allowed          is not allowed              is not allowed
+ *
+ * Writes wait at a `WriteGate`. Each passes it with `start`, and calls `finish` at its end. `close` holds back further
+ * writes until `open`, and resolves when the one in flight has finished.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -76,7 +72,7 @@ import { WriteGate } from './write-gate.ts';
  */
 interface Generation {
   readonly wal: FsWal;
-  /** The synced entries that the backend does not cover yet, kept in memory for a repair. */
+  /** The synced entries after the last batch that was passed to the backend, kept in memory for a repair. */
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
   /** Describes the first damage found, by a failed read or write, or by a scrub: a periodic check of all files. */
@@ -135,7 +131,11 @@ export class MemberStorage {
   /** The newest member list seen. It is for rewriting MEMBERS, the file that caches the members' addresses. */
   #membership: Membership;
   #quarantine: BackendQuarantine | undefined;
-  /** Serializes rewrites of IDENTITY. After a failed one, all later ones fail (S4), until a repair replaces it. */
+  /**
+   * Serializes the writes that raise the data format in IDENTITY, or rewrite a damaged one. After a failed raise it
+   * stays rejected, so that later raises fail too (S4), until a repair has written the file anew. An install and a
+   * repair's commit write IDENTITY directly: only a WAL write raises the format, and none runs at those times.
+   */
   #identityWrites: Promise<void> = Promise.resolve();
   #isInstalling = false;
   /** Resolves when the last install has finished. Never rejects. */
@@ -192,26 +192,27 @@ export class MemberStorage {
    */
   writeLog(group: WriteGroup, done: WriteCallback, dataFormat = oldestDataFormat): void {
     this.#assertNotInstalling();
-    const onWritten: WriteCallback = (error) => {
+    // The three steps run in this order. An error skips to the last.
+    const write = (): void => this.#current.wal.write(group, confirmOwnership);
+    // If this process was suspended during the write, another one may have taken over and replaced the segment file
+    // (see `Ownership`). The write is then lost. So `ifOwned` checks again, and calls `finish` with an error if so.
+    const confirmOwnership: WriteCallback = (error) =>
+      error === undefined ? this.#ownership.ifOwned(finish, finish) : finish(error);
+    const finish: WriteCallback = (error) => {
       const current = this.#current;
       if (error === undefined) current.suffix.append(group);
       this.#logWrites.finish();
       if (error === undefined) done();
+      // `done` is not called yet, so Raft waits until the repair has repeated the write.
       else if (this.#tolerateAsDamage(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
       else done(this.#ownership.rootCause(error));
     };
-    // If this process was suspended during the write, another one may have taken over and replaced the segment file
-    // (see `Ownership`). The write is then lost, so ownership is checked again before it is acknowledged.
-    const onSynced: WriteCallback = (error) =>
-      error === undefined ? this.#ownership.ifOwned(onWritten, onWritten) : onWritten(error);
-    this.#logWrites.start(() =>
-      this.#withDataFormat(dataFormat, onWritten, () => this.#current.wal.write(group, onSynced)),
-    );
+    this.#logWrites.start(() => this.#withDataFormat(dataFormat, finish, write));
   }
 
   /**
    * Trims the WAL (see `Wal.dropUpTo`). While there is damage, a restart may need the log to rebuild the backend, so it
-   * is kept as long as space allows. Once the backend is abandoned, the log is kept in any case.
+   * is kept as long as space allows, up to `logWaitingBytesMax`. Once the backend is abandoned, it is kept in any case.
    */
   dropLogUpTo(index: Index): void {
     this.#assertNotInstalling();
@@ -239,15 +240,16 @@ export class MemberStorage {
     this.backendWrites.start(() => {
       const { backend, suffix } = this.#current;
       this.#ownership.ifOwned(() => backend.write(batch, onWritten), onWritten);
+      // Even if the write fails, a repair does not need these entries, because it takes their effects from memory.
       suffix.dropUpTo(batch.appliedIndex);
       this.onBackendWrite?.();
     });
   }
 
   /**
-   * Returns whether the process may continue after a failed write. Exiting could discard the only intact copy of
-   * damaged data, and would not free a full disk. So these causes are reported as damage, which starts a repair, and
-   * any further error is tolerated until the repair is done. A takeover by another process is never tolerated.
+   * Marks the generation as damaged if that is the right response to a failed write, which starts a repair. Returns
+   * whether the process may continue, which it may after any error once the generation is damaged. While a small file
+   * is damaged, a restart could fail, so any error marks the generation. A takeover is never tolerated.
    */
   #tolerateAsDamage(error: Error): boolean {
     if (this.#ownership.detectTakeover()) return false;
@@ -364,8 +366,9 @@ export class MemberStorage {
     assert(base.index === suffix.base, 'S10: the new log must begin where the new backend ends');
     // 1. Read the new backend back from disk, to verify it.
     await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => throwIfCancelled()));
-    // 2. Copy the log to a new WAL, while the old WAL still takes writes.
+    // The gate is closed already. This only waits for a batch that the old backend may still be writing.
     await this.backendWrites.close();
+    // 2. Copy the log to a new WAL, while the old WAL still takes writes.
     suffix.beginCopy();
     const wal = await this.#createNextWal(base, suffix.nextGroup());
     try {
@@ -376,6 +379,7 @@ export class MemberStorage {
       await copyLog(suffix, wal);
       throwIfCancelled();
       const { backend } = stage.staged;
+      // The copied entries come from the old WAL, so IDENTITY records their data format already.
       const identity = this.#nextIdentityFor(stage.staged, []);
       // Once the backend is taken from the stage, the caller's `discard` no longer removes it.
       await this.#commitRepair(identity, () => stage.takeStaged(header));
@@ -394,16 +398,17 @@ export class MemberStorage {
 
   /**
    * Replaces IDENTITY to commit a repair. If an error comes at or after the rename, the file on disk may name either
-   * generation, so neither may be written or removed. Just before the rename, this therefore calls `keepNewGeneration`.
-   * From then on it retries until it succeeds, or another process takes the directory over.
+   * generation, so neither may be written or removed. Just before the rename, this therefore calls `beforeRename`,
+   * which must protect the new one. From then on it retries until it succeeds, or another process takes over.
    */
-  async #commitRepair(identity: Identity, keepNewGeneration: () => void): Promise<void> {
+  async #commitRepair(identity: Identity, beforeRename: () => void): Promise<void> {
     let isInDoubt = false;
+    // `writeIdentity` calls its hook before each of its steps, and not only in tests.
     const hook: StepHook = (step) => {
       this.#options.hook(step);
       if (step !== 'rename' || isInDoubt) return;
       isInDoubt = true;
-      keepNewGeneration();
+      beforeRename();
     };
     for (;;) {
       try {
@@ -512,7 +517,10 @@ export class MemberStorage {
     this.onDamage(description);
   }
 
-  /** Runs `write` once IDENTITY records at least `dataFormat`, provided that this process still owns the directory. */
+  /**
+   * Runs `write` once IDENTITY records at least `dataFormat`, provided that this process still owns the directory. If
+   * the format must be raised, `#writeIdentity` checks the ownership.
+   */
   #withDataFormat(dataFormat: number, onError: WriteCallback, write: () => void): void {
     if (dataFormat <= this.#identity.dataFormat) {
       this.#ownership.ifOwned(write, onError);
@@ -540,8 +548,8 @@ export class MemberStorage {
 }
 
 /**
- * Writes the rest of `suffix` to `wal`. Entries that are appended during the last of these writes are not copied, so
- * the copy is complete only if WAL writes are paused.
+ * Writes the rest of `suffix` to `wal`. On a busy member, new entries arrive during each of these writes. So that the
+ * loop ends, `isCopied` is read before the write. The copy is therefore complete only if WAL writes are paused.
  */
 async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
   for (let isCopied = false; !isCopied;) {

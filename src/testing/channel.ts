@@ -75,6 +75,7 @@ export class MemoryChannel implements Channel {
       unsubscribe = onAbort(signal, () => finish(cancelledFailure()));
       if (this.#state === 'closed') finish(this.#noConnection(': closed'));
       else if (this.#state === 'backoff') finish(this.#noConnection(': connection refused'));
+      // A signal that was aborted already has removed this waiter again.
       else if (this.#state === 'idle' && this.#waiters.size > 0) this.#dial();
     });
   }

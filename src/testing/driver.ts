@@ -90,6 +90,7 @@ export class Driver {
     this.#cancelWarning = afterRealTime(warnAfterMs, () => process.emitWarning(text, 'TestCluster'));
   }
 
+  /** Cancels the pending warning. It does not stop a run. */
   stop(): void {
     this.#hasNewRequest = false;
     this.#cancelWarning?.();
@@ -122,7 +123,7 @@ export class Driver {
     if (this.#hasNewRequest) this.#scheduleWarning();
   }
 
-  /** Runs steps up to the next one that may have settled promises. Returns true if there is none up to `untilMs`. */
+  /** Runs steps up to the next one that may have settled promises. Returns true if none is due by `untilMs`. */
   #runUntil(untilMs: number): boolean {
     const timeline = this.#timeline;
     for (let quietSteps = 0; quietSteps < quietStepsMax; quietSteps++) {

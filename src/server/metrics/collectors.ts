@@ -176,6 +176,7 @@ export class HistogramVec {
     this.#bounds = bounds;
   }
 
+  /** Adds a new series at each call, so the caller must keep the result. */
   series(labels: Labels): HistogramSeries {
     const series = new HistogramSeries(this.#bounds, labels);
     this.#series.add(series);

@@ -4,7 +4,8 @@
  *
  * These keys can be under any prefix, and no index is kept, which would slow down writes. So a *pass* reads all keys in
  * order. Each scrape continues the pass by a bounded amount of work, and reports the counts of the last complete pass.
- * `PartitionMetrics` is shown the same keys.
+ * With 250,000 short keys, for example, a pass takes three scrapes. `PartitionMetrics` counts the partitions of
+ * `client.partitions` in the same pass, because their keys can be anywhere too.
  */
 import { byteString, emptyBytes, toBytes } from '../../base/bytes.ts';
 import { type JobStatus, jobStatus, jobStatuses, needsAttention, toJobInfo } from '../../client/listing/job-status.ts';
@@ -41,11 +42,17 @@ interface Pass {
 }
 
 /**
- * The work of one scrape, in short keys. A key counts once more for each 256 bytes of its length. A job's key adds
- * `jobKeyCost`, and that again for each 2 KiB of the values that are read for it.
+ * The most *work* in one scrape. Reading a short key is one unit of work, hence the name.
+ *
+ *     Any key             1, and 1 more for each `keyBytesPerWork` of its length
+ *     A job's key adds    `jobKeyWork`, and that again for each `valueBytesPerJobKeyWork` of the values read for it
+ *     A partition's adds  what `PartitionMetrics.visit` returns for reading its value
  */
 export const keysPerScrapeMax = 100_000;
-const jobKeyCost = 20;
+const keyBytesPerWork = 256;
+const jobKeyWork = 20;
+const valueBytesPerJobKeyWork = 2_048;
+/** The keys that are read at once, and so the usual work between two yields. */
 const keysPerStep = 256;
 /** Scrapes that come sooner after another do no work. */
 export const scanIntervalMsMin = 5_000;
@@ -63,6 +70,7 @@ const zero = Uint8Array.of(0);
 export class JobMetrics {
   readonly name = 'leasehold_jobs';
   readonly #partitions = new PartitionMetrics((key, bytesMax) => this.#value(key, bytesMax));
+  /** Further metrics from the same pass, which the registry renders after this one. */
   readonly related = [
     this.#partitions.gauge,
     new NamedGauge(
@@ -101,32 +109,38 @@ export class JobMetrics {
     return { name: this.name, help, type: 'gauge', values };
   }
 
-  /** Continues the pass until it is complete, or has done the work of one scrape. */
+  /**
+   * Continues the pass until it is complete, or has done the work of one scrape. Ordinary keys are cheap, so this
+   * yields and checks the limit once per read. It also does so after a costly key, which is a partition's or a job's.
+   * It stops only when a key is fully handled, because the next scrape continues after `#from`.
+   */
   *#scan(): Generator<void, void, undefined> {
     const nowMs = clusterTimeMs(this.#deps.clocksMs(), Date.now());
     for (let work = 0; work < keysPerScrapeMax;) {
       yield;
       const keys = this.#read(this.#from, zero, keysPerStep);
       for (const { key } of keys) {
-        work += 1 + Math.floor(key.length / 256);
+        work += 1 + Math.floor(key.length / keyBytesPerWork);
         this.#from = key;
-        // A partition's value may be large, and count as many keys. So the limits of a scrape and a step are checked.
         const partitionWork = this.#partitions.visit(key);
         work += partitionWork;
-        if (partitionWork > 0 && work >= keysPerScrapeMax) break;
+        // Any other key may still be a job's, and so must go on to the code below.
+        const hasReadPartition = partitionWork > 0;
+        if (hasReadPartition && work >= keysPerScrapeMax) break;
         if (partitionWork > keysPerStep) yield;
         // One character for each byte, so that the related keys can be derived from any key.
         const job = parseJobKey(byteString(key));
         if (job === undefined) continue;
         const { status, bytes } = this.#judge(job, nowMs);
         if (status !== undefined) this.#count(job, key, status);
-        work += jobKeyCost * (1 + Math.floor(bytes / 2_048));
+        work += jobKeyWork * (1 + Math.floor(bytes / valueBytesPerJobKeyWork));
         if (work >= keysPerScrapeMax) break;
         yield;
       }
       this.#from = Buffer.concat([this.#from, zero]);
-      // The pass is complete if there are no more keys, and the loop above has seen them all.
-      if (keys.length < keysPerStep && work < keysPerScrapeMax) {
+      const hasReadLastKey = keys.length < keysPerStep;
+      const mayHaveStoppedEarly = work >= keysPerScrapeMax;
+      if (hasReadLastKey && !mayHaveStoppedEarly) {
         [this.#completePass, this.#currentPass, this.#from] = [this.#currentPass, newPass(), zero];
         this.#partitions.endPass();
         return;
@@ -138,6 +152,7 @@ export class JobMetrics {
     const { counts, problems } = this.#currentPass;
     counts[status]++;
     if (!needsAttention(status) || problems.length >= problemsMax) return;
+    // The name has one character for each byte of the key. Decode those bytes as UTF-8.
     const text = Buffer.from((namespace + name).slice(0, keyBytesMax), 'latin1').toString();
     problems.push({ key: Uint8Array.from(key.subarray(0, keyBytesMax)), name: text, labels: { status }, value: 1 });
   }
@@ -149,7 +164,8 @@ export class JobMetrics {
   #judge({ namespace, name, lock, isSchedule }: JobKey, nowMs: number): { status?: JobStatus; bytes: number } {
     const scheduleValue = this.#value(namespace + jobScheduleKey(name));
     const schedule = decodeScheduleValue(scheduleValue);
-    if (isSchedule !== (schedule !== undefined)) return { bytes: scheduleValue.length };
+    const isCountedAtThisKey = isSchedule ? schedule !== undefined : schedule === undefined;
+    if (!isCountedAtThisKey) return { bytes: scheduleValue.length };
     const recordValue = this.#value(namespace + jobRecordKey(name));
     const bytes = scheduleValue.length + recordValue.length;
     // A run that is recorded as running has crashed, unless its token is still in the queue of the job's lock.

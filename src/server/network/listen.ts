@@ -18,8 +18,8 @@ export interface Listener {
 }
 
 /**
- * Listens on each address of `url` and returns them as `host:port`. `all` holds all of the member's URLs. Throws
- * `StartupError`.
+ * Listens on each address of `url` and returns them as `host:port`. `all` holds all of the member's URLs, so that
+ * `0.0.0.0` does not collide with an IPv6 address among them. Throws `StartupError`.
  */
 export async function listenAt(
   flag: string,

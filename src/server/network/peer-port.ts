@@ -1,8 +1,9 @@
 /**
  * The member's peer port: connects `Peers`, the transport, to the rest of the member. It has two phases.
  *
- * 1. It opens before the data is loaded, so that members with empty data directories can query each other. Its
- *    callbacks have no member to ask yet, and return defaults.
+ * 1. It opens before the data is loaded, so that members with empty data directories can query each other. It answers
+ *    only such questions, and rejects Raft connections as `notReady`. Its callbacks have no member to ask yet, and
+ *    return defaults, which therefore never decide whether a peer may take part in Raft.
  * 2. `start` provides the loaded data (`booted`) and the running member (`host`), and begins Raft traffic. By then this
  *    boot is recorded on disk, so that peers can detect a restart from an old copy of the data (see `KnownBoots`).
  */
@@ -68,6 +69,7 @@ export interface PeerPort {
 /** How the port responds before its member runs. */
 interface EarlyHandlers {
   answerInquiry(inquiry: Inquiry): Promise<Report | undefined>;
+  /** Called on a newcomer when a member dials it, with the URL that the member advertises. */
   readonly onDialed?: (url: string) => void;
 }
 
@@ -78,6 +80,7 @@ export async function openNewcomerPort(
   log: Logger,
   handlers: EarlyHandlers,
 ): Promise<Pick<Peers, 'inquire' | 'close'>> {
+  // A `fresh` member would need a member list, which a newcomer lacks.
   const self = {
     fresh: false,
     clusterId: 0n,
@@ -95,23 +98,26 @@ export async function openPeerPort(
   log: Logger,
   early: EarlyHandlers = { answerInquiry: async () => ({ state: 'starting', name: config.name, id: self.memberId }) },
 ): Promise<PeerPort> {
-  // `start` sets these three.
+  // Phase 2 begins when `start` sets `booted`, `names` and `host`.
   let booted: BootResources | undefined;
   let names: MemberNames = new Map();
   let host: PeerPortHost | undefined;
   const enqueue = (input: Input): void => host?.enqueue(input);
-  // The addresses to dial are derived from these two, so each is remembered for when the other changes.
+
+  // The addresses to dial depend on the cluster file and the member list. Either may change, so both are remembered.
   let clusterFileUrls = config.clusterFile?.peerUrls ?? new Map<string, string>();
   let latestMembers: Membership['members'] = [];
-  const addressesOf = (members: Membership['members']): readonly PeerAddress[] => {
+  const updateAddresses = (members: Membership['members']): readonly PeerAddress[] => {
     latestMembers = members;
+    // A *hint* is an address to try before a member's peer URLs. One from --peer-hints overrides the cluster file's.
     const peerHints = new Map([...clusterFileUrls, ...config.peerHints]);
     return peerAddresses({ ...config, peerHints }, self.memberId, members, names);
   };
+
   const peers = new Peers({
     clusterId: self.clusterId,
     member: self.memberId,
-    peers: addressesOf(self.membership?.members ?? []),
+    peers: updateAddresses(self.membership?.members ?? []),
     tls: acceptor,
     getAddresses: (members, version) => {
       // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at
@@ -119,7 +125,7 @@ export async function openPeerPort(
       const isOlder = version < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
       const missing = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
-      return addressesOf([...members, ...missing]);
+      return updateAddresses([...members, ...missing]);
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
@@ -137,6 +143,7 @@ export async function openPeerPort(
       record: (member, boot, token) => booted?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
     },
     secrets: () => booted?.secrets,
+    // A member has never started if its directory is empty (`fresh`), or its data has not run, as after a restore.
     isNew: self.fresh || self.isNew === true,
     formerClusters: () => host?.formerClusters() ?? [],
     snapshots: createSnapshotReceiver(
@@ -153,13 +160,8 @@ export async function openPeerPort(
       onDnsWarning: (member, text) => log.warn(text, { member }),
       onUnconfirmedBoot: (address, member, text) => log.warn(text, { address, member }),
       onRejected: (rejection) => {
-        const { who, member, address, reason, text, fatal } = rejection;
-        const fields = { address, reason, ...(member === undefined ? {} : { member }) };
-        if (fatal) onDataRejected(config, rejection, booted, host);
-        // With a cluster file, another member at the dialed address is no cause for a warning. Addresses change owners
-        // whenever a member moves or is replaced.
-        else if (reason === 'notReady' || (reason === 'wrongTarget' && config.clusterFile)) log.debug(text, fields);
-        else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
+        if (rejection.fatal) onDataRejected(config, rejection, booted, host);
+        else logRejection(config, rejection, log);
       },
     },
   });
@@ -186,22 +188,34 @@ export async function openPeerPort(
     },
     setListed(members) {
       clusterFileUrls = new Map(members.map(({ name, peerUrl }) => [name, peerUrl]));
-      peers.setPeers(addressesOf(latestMembers));
+      peers.setPeers(updateAddresses(latestMembers));
     },
     start(resources, publishedNames, runningMember) {
       [booted, names, host] = [resources, publishedNames, runningMember];
       const { identity, membership, knownBoots } = resources;
       knownBoots.onFatalError = (error) => runningMember.fatal(error);
-      peers.setPeers(addressesOf(membership.members));
+      peers.setPeers(updateAddresses(membership.members));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
   };
 }
 
+function logRejection({ clusterFile }: MemberConfig, rejection: RejectionEvent, log: Logger): void {
+  const { who: rejectedSide, member, address, reason, text } = rejection;
+  const fields = { address, reason, ...(member === undefined ? {} : { member }) };
+  // With a cluster file, another member at the dialed address is no cause for a warning. Addresses change owners
+  // whenever a member moves or is replaced.
+  if (reason === 'notReady' || (reason === 'wrongTarget' && clusterFile)) log.debug(text, fields);
+  else log.warn(rejectedSide === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
+}
+
 /**
- * A peer has said that this member was removed, or runs on outdated data. Marks the data as unusable, and stops the
- * member, even if the mark cannot be written. Where file locks do not work, another process may have taken the
- * directory over, and be the reason why this one is outdated. The data is then that process's, and is not marked.
+ * A peer has said that this member was removed, or runs on outdated data. Marks the data as unusable, so that it is not
+ * started again, and stops the member. The attempt to mark it has three outcomes:
+ * - `marked`: the mark is on disk.
+ * - `takenOver`: file locks do not work here, and another process has started from this directory. The peers know its
+ *   later boot, which makes this process look outdated. The data is good and belongs to that process, so it is left.
+ * - `failed`: `disownMember` has thrown. The member is stopped all the same, and the error then passes to the caller.
  */
 function onDataRejected(
   { dataDir, clusterFile }: MemberConfig,
@@ -211,16 +225,16 @@ function onDataRejected(
 ): void {
   const isRemoved = rejection.reason === 'removed';
   const text = withoutAdvice(rejection.text);
-  /** `disownMember` writes the mark, or returns false after a takeover. This stays undefined if it throws. */
-  let isTakenOver: boolean | undefined;
+  const cause = isRemoved ? 'removed' : 'stale';
+  let outcome: 'marked' | 'takenOver' | 'failed' = 'failed';
   try {
-    isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
+    outcome = disownMember(dataPaths(dataDir), text, booted?.storage.identity, cause) ? 'marked' : 'takenOver';
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
-    if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
+    if (outcome === 'takenOver') host?.fatal(new StartupError(takeoverMessage));
     else if (isRemoved) host?.onRemoved(text);
     // The member enrolls again, but only if the mark was written. Otherwise it would restart from the same data.
-    else if (clusterFile !== undefined && isTakenOver === false) host?.onOutdated();
+    else if (clusterFile !== undefined && outcome === 'marked') host?.onOutdated();
     else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));
   }
 }

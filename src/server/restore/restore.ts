@@ -5,7 +5,7 @@
  *
  * The source is a backup or a data directory. A restore raises (*bumps*) the revision, so that fencing tokens keep
  * rising although later writes are lost. A *migration* (--migrate) takes over a stopped etcd cluster, which has lost
- * nothing, and keeps its revision and cluster ID (migration.ts).
+ * nothing, and keeps its revision and cluster ID (migration.ts). Its members get new IDs too.
  * Invariants: S1 (acknowledged writes survive power loss), S6 (wrong data directories are rejected), S8 (restores get
  * new IDs and revisions).
  */
@@ -29,6 +29,7 @@ import { markMigration, unmarkMigration } from '../../storage/datadir/migration-
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { EtcdFileError } from '../../storage/format/bbolt/reader.ts';
 import { makeDirectory, pathExists } from '../../storage/fs/durable.ts';
+import type { MemberSection } from '../../transport/tls/member-file.ts';
 import { fileStateOf } from '../../transport/tls/team-file-state.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
 import { deriveCluster } from '../bootstrap/membership.ts';
@@ -54,6 +55,7 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
     process.stdout.write(parsed.text);
     return 0;
   }
+  // This finds the directory of a migration even in arguments that `parseRestoreArgs` has rejected.
   const { migrationTarget } = readLocations(argv, env);
   // A script may ignore a failed migration, and start the member. With an empty directory, it would form a new cluster
   // at etcd's addresses, and grant locks that are still held. So a marker that prevents the start is written before any
@@ -83,7 +85,10 @@ function formatError(error: unknown, { source }: RestoreOptions): string {
   return cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
 }
 
-/** Returns the summary to print. After a failure or a dry run, removes everything that this function created. */
+/**
+ * Returns the summary to print. After a failure or a dry run, removes everything that this function created. The
+ * migration marker that `runRestore` has written stays, and so does its directory.
+ */
 async function restore(options: RestoreOptions, progress: Progress): Promise<string> {
   const { config } = options;
   const paths = dataPaths(resolve(config.dataDir));
@@ -102,7 +107,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
     isDone = true;
     // A plain restore removes the marker of an earlier, failed migration. After a migration the marker stays, so that
-    // the member's first start waits for all others. `confirmIdentity` then removes it.
+    // the member's first start waits for all others. That start then removes it (`confirmIdentity`).
     if (!options.migrate) await unmarkMigration(paths);
     return summary;
   } finally {
@@ -170,13 +175,14 @@ async function restoreInto(
   const self = membership.members.find(({ name }) => name === config.name);
   if (self === undefined) throw new RestoreError(`--initial-cluster: does not include this member, ${config.name}`);
   const onProgress = progress.track('writing', state.keys);
+  // A pending recovery and a recorded TTL of locks can be stored only from `waitDataFormat` on.
+  const needsWaitFormat = start.recovery !== undefined || contents.lockTtlMs !== 0;
   await createMember(paths, {
     identity: { clusterId, memberId: self.id },
     membership,
     // The log is empty, and continues from the fixed index and term of every restored backend.
     base: restoredAt,
-    // The state has a pending recovery or a lock's recorded TTL only from `waitDataFormat` on.
-    dataFormat: start.recovery === undefined && contents.lockTtlMs === 0 ? baseDataFormat : waitDataFormat,
+    dataFormat: needsWaitFormat ? waitDataFormat : baseDataFormat,
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],
@@ -191,42 +197,54 @@ async function restoreInto(
 }
 
 /**
- * A *team* is a group of clients with its own user, and its own client file with a certificate for that user. The file
- * is withdrawn by deleting the user. The backup has the users of its time, so it would bring back any file that was
- * withdrawn since (A3). This therefore throws while the cluster file still has a secret that signed any of these files.
- * `fileStateOf` reads which secret that was from the name of one of the user's roles.
+ * Throws if the restore could make a withdrawn client file work again (A3). A *team's* client file has a certificate
+ * for one user, signed with a secret of the cluster file, and is withdrawn by deleting that user. Suppose that a backup
+ * is made on Monday, and a file is withdrawn on Tuesday. The restore brings its user back. The backup cannot tell which
+ * files were withdrawn later, so the cluster file must have new secrets, which invalidate all of them.
  */
 function checkOldTeamFilesInvalid(contents: Contents, { clusterFile }: MemberConfig): void {
   if (clusterFile === undefined) return;
   const users = contents.auth().flatMap((record) => ('user' in record ? [record.user] : []));
-  const works = ({ name, roles }: User): boolean =>
-    parseTeamUser(name) !== undefined &&
-    ['current', 'rotating'].includes(fileStateOf(roles, clusterFile.contents.member));
-  if (!users.some(works)) return;
+  if (!users.some((user) => hasValidTeamFile(user, clusterFile.contents.member))) return;
   const cause = "the teams' files of the backup's time would work again, even those that you have withdrawn";
   const remedy =
     'first run `leasehold init --start-over --found-within=0`, and use the new file (docs/BACKUPS.md#restore)';
   throw new RestoreError(`--cluster-file: ${cause}; ${remedy}`);
 }
 
+/** Whether this is a team's user whose file was signed by one of the secrets in `section` of the cluster file. */
+function hasValidTeamFile({ name, roles }: User, section: MemberSection): boolean {
+  if (parseTeamUser(name) === undefined) return false;
+  // One of the user's roles is named after the secret. It may be the newest, or one that a rotation is replacing.
+  const state = fileStateOf(roles, section);
+  return state === 'current' || state === 'rotating';
+}
+
 /**
- * Returns the revision at which the restored cluster starts. To exceed all lost revisions, a cluster derives one from
- * the time: 50 for each millisecond since 2020 (clock-revision.ts). But members that are restored at different times
- * must get equal backends, so this reads no clock. With `toClock`, their first leader moves the revision up instead.
+ * Returns the revision that the restored backend stores. The new cluster must exceed all lost revisions, and does so by
+ * deriving one from the time: 50 for each millisecond since 2020 (clock-revision.ts). This function reads no clock,
+ * because the members of one cluster are restored at different times and must get equal backends. It only adds a fixed
+ * amount, and sets `recovery`, which tells the first leader that history was lost. That leader moves to the clock.
+ *
+ *     The source's revision                   Adds            Because
+ *     any, with --bump-revision               that value      the operator has chosen it
+ *     5,000: it has only counted writes       `fixedSkip`     10^9 exceeds the writes between two backups
+ *     about 10^13: it came from the clock     1               10^9 could put it over five hours ahead of the clock
+ *
+ * A leader cannot move a revision that is ahead to its clock, and adds `fixedSkip` instead. Two clusters restored from
+ * one backup within those hours would then start at the same revision, and issue the same fencing tokens.
  */
 function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
     if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, recovery: 'atChosenRevision' };
     throw new RestoreError(`--bump-revision: ${revision} plus ${bump} exceeds 2^53; use a smaller value`);
   }
-  // There must be room for two increases: the one below, and the leader's if the revision is ahead of its clock.
+  // There must be room for two increases: the one below, and the leader's.
   if (revision + 2 * fixedSkip > skippedRevisionMax) {
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
   }
-  // A revision from `clockRevisionMin` on has come from the clock. Adding `fixedSkip` (10^9, over five hours) could put
-  // it ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its
-  // own start time. So it rises only by 1.
-  return { revision: revision + (revision < clockRevisionMin ? fixedSkip : 1), recovery: 'toClock' };
+  const isFromClock = revision >= clockRevisionMin;
+  return { revision: revision + (isFromClock ? 1 : fixedSkip), recovery: 'toClock' };
 }
 
 /** Derives the new cluster. It is the same on all members restored from the same state with the same flags. */

@@ -106,6 +106,7 @@ export class DiskBackend implements Backend {
   /** Like `LevelStore.snapshot`, but includes the version files. `read` overrides how those are read. */
   snapshot(read?: ReadFile): BackendSnapshot<RecordOrPack> {
     const snapshot = this.level.snapshot();
+    // Keep the files that exist now from being deleted. Before the first write their numbers are unknown, so keep all.
     const hold = this.#retired.hold(this.#files?.lastNumber);
     return {
       chunks: () => withVersions(this.directory, snapshot.chunks(), this.scheduler, read),

@@ -73,6 +73,7 @@ export class MemoryWal implements Wal {
 
   /** Opens and repairs the log found on `files`, or returns its damage. */
   static open(files: MemoryFiles, options: MemoryWalOpenOptions): OpenedMemoryWal | WalDamage {
+    // A crash during the repairs of an earlier start has left their journal (`wal-repair.ts`). Complete them first.
     if (files.names().includes(repairJournalName)) {
       const pendingRepairs = decodeRepairJournal(files.bytes(repairJournalName));
       const damage = findMissingSegment(pendingRepairs, files.names());
@@ -106,7 +107,8 @@ export class MemoryWal implements Wal {
     const { steps, done } = this.#takePending();
     if (this.#failure === undefined) {
       runSteps(this.files, steps);
-      if (steps.some(({ type }) => type === 'create')) this.#spare = undefined;
+      const hasRolledOver = steps.some(({ type }) => type === 'create');
+      if (hasRolledOver) this.#spare = undefined;
       this.#createSpare();
       this.#deleteDropped();
     }

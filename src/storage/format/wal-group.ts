@@ -3,17 +3,21 @@
  * changed vote.
  * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
  *
- * One write to a segment file (`wal-segment.ts`) looks like this. Each part begins at a 512-byte sector:
+ * One write to a segment file (`wal-segment.ts`) has one such group, and is padded to the end of a 4 KiB page. Each
+ * part begins at a 512-byte sector. With 700 bytes of header and records, and a changed vote, the page looks like this:
  *
- *     header, records · [vote copy] · fillers, up to the end of a 4 KiB page
+ *     sector   0        1        2           3      4     5      6     7
+ *              header, records | vote copy | filler     | filler     | filler
  *
- * - The header has the log's last entry before the group (the base) and the hard state after it, so any group can start
- *   a segment. Each record is one log entry.
+ * - The header has the log's last entry before the group and the hard state after it, so any group can start a segment.
+ *   That entry is the group's *base*, because it becomes the log's base if the log is trimmed to begin here.
+ * - Each record is one log entry.
  * - CRCs form a *chain* through the whole log: each is seeded with the previous one, and the header holds the chain's
  *   value before and after the group. A group is thus valid only directly after the group that it was written after.
  * - The *vote copy* repeats the term and vote if they changed, so that they survive damage to the rest of the group.
- * - *Fillers* are empty groups. Each records where its write begins. After an invalid group, a filler thus shows
- *   whether it belongs to the same write, which a crash has torn, or to a later write, which proves damage.
+ * - *Fillers* are the padding. They have the format of a group without records, and each notes where its write begins.
+ *   After an invalid group, a filler thus shows whether it belongs to the same write, which a crash has torn, or to a
+ *   later write, which proves damage.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -25,12 +29,14 @@ import { asBuffer } from '../../base/bytes.ts';
 import type { Entry, HardState, LogBase, MemberId, Term } from '../../core/raft/entry.ts';
 import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 } from './wal-segment.ts';
 
+/** As stored, these spell "Grup" and "Vote". */
 const GROUP_MAGIC = 0x70_75_72_47;
 const VOTE_MAGIC = 0x65_74_6f_56;
 
 /**
  * Widths in bytes, little-endian; a width of 0 only names an offset. `GroupFields` explains the fields. `crc` covers
- * the rest of the header, and the chain covers [`crcStart`, `chainEnd`).
+ * the rest of the header, so that it can be verified on its own, even after an invalid group. The chain covers
+ * [`crcStart`, `chainEnd`) and the records, and ties them to the previous group.
  */
 const groupHeader = defineLayout({
   magic: 4,
@@ -67,10 +73,13 @@ const voteRecord = defineLayout({
 });
 
 const FLAG_SEAL = 1;
-const FLAG_VOTE_COPY = 2;
+/** The group has one more sector after its records. It holds the vote copy, except in a filler, where it is empty. */
+const FLAG_EXTRA_SECTOR = 2;
 const FLAG_FILLED = 4;
 /** The bits above the flags hold a filler's distance in sectors from the start of its write, and otherwise 0. */
 const FILLER_DISTANCE_SHIFT = 8;
+/** The most that a group without records can take: the header's sector and the extra one. */
+const FILLER_BYTES_MAX = 2 * SECTOR_BYTES;
 /** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
 const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
 
@@ -93,7 +102,7 @@ export interface GroupFields {
   readonly hardState: HardState;
   /** The segment ends here: the next segment exists and continues the log. */
   readonly seal: boolean;
-  /** Term or vote changed: write them a second time. */
+  /** Term or vote changed: write them a second time. In a decoded filler, it only means `FLAG_EXTRA_SECTOR`. */
   readonly voteCopy: boolean;
   /** Fillers follow, up to the end of the page. */
   readonly filled: boolean;
@@ -173,24 +182,29 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
 }
 
 /**
- * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except
- * for its offset. `offset` is the position of `bytes` in the segment.
+ * Pads a write with fillers. `bytes` is the whole write, which will begin at `writeOffset` in the segment. Its part
+ * from `firstStart` on must be zeros. `fields` describes the first filler, but its offset and flags are ignored.
  */
-export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
+export function encodeFillers(
+  bytes: Buffer,
+  firstStart: number,
+  fields: GroupFields,
+  writeOffset: number,
+): EncodedWrite {
   const view = toDataView(bytes);
   let { number, chainBefore: chain } = fields;
-  for (let next = start; start < bytes.length; start = next) {
-    next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
-    // Fillers differ in only a few fields, so each but the first begins as a copy of the previous one.
-    if (number === fields.number) encodeHeader(view, start, fields);
-    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + groupHeader.size);
-    // With this flag a filler takes two sectors, so that fewer are needed. The second sector stays empty.
-    const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
+  for (let start = firstStart; start < bytes.length; start += FILLER_BYTES_MAX) {
+    // 1. Write the fields that all fillers share. They are encoded once, and then copied from the previous filler.
+    const previous = start - FILLER_BYTES_MAX;
+    if (start === firstStart) encodeHeader(view, start, fields);
+    else bytes.copyWithin(start, previous, previous + groupHeader.size);
+    // 2. Overwrite those that differ: the flags, the number, the offset and the checksums.
+    const extraSector = bytes.length - start > SECTOR_BYTES ? FLAG_EXTRA_SECTOR : 0;
     const distance = start / SECTOR_BYTES;
-    view.setUint32(start + groupHeader.flags, voteCopy + distance * 2 ** FILLER_DISTANCE_SHIFT, true);
+    view.setUint32(start + groupHeader.flags, extraSector + distance * 2 ** FILLER_DISTANCE_SHIFT, true);
     writeUint53(view, number, start + groupHeader.number);
     view.setUint32(start + groupHeader.chainBefore, chain, true);
-    view.setUint32(start + groupHeader.offset, offset + start, true);
+    view.setUint32(start + groupHeader.offset, writeOffset + start, true);
     chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, chain);
     writeHeaderChecksums(bytes, view, start, chain, fields.key);
     number += 1;
@@ -203,7 +217,7 @@ function encodeHeader(view: DataView, start: number, fields: GroupFields): void 
   const { seal, voteCopy, filled, hardState, base } = fields;
   view.setUint32(start + groupHeader.magic, GROUP_MAGIC, true);
   view.setUint32(start + groupHeader.recordBytes, 0, true);
-  const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
+  const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_EXTRA_SECTOR : 0) | (filled ? FLAG_FILLED : 0);
   view.setUint32(start + groupHeader.flags, flags, true);
   writeUint53(view, fields.number, start + groupHeader.number);
   view.setUint32(start + groupHeader.segment, fields.segment, true);
@@ -242,7 +256,7 @@ export function decodeGroupHeader(file: Uint8Array, start: number, key: number):
   }
   const recordBytes = bytes.readUInt32LE(start + groupHeader.recordBytes);
   const flags = bytes.readUInt32LE(start + groupHeader.flags);
-  const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
+  const voteCopy = (flags & FLAG_EXTRA_SECTOR) !== 0;
   const sizeBytes = roundUpToSector(groupHeader.size + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
   if (start + sizeBytes > bytes.length) return undefined;
   const offset = bytes.readUInt32LE(start + groupHeader.offset);

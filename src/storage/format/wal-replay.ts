@@ -11,11 +11,20 @@
  *
  * A flipped bit in the last group looks like a torn write, although that group may have been acknowledged. So that this
  * cannot lose a vote, the term and vote of a dropped group, which are stored twice, are kept if either copy is valid.
- * Its commit index may cover dropped entries, and is not kept.
+ * Its commit index may cover dropped entries, and is not kept. The entries come again from the leader. If the leader
+ * lacks them, an acknowledged write may be lost. Only a scrub of the running member can find such damage in time.
  *
  * Each group names the first segment that the log still needs, and older ones are then deleted. A crash may leave some
  * of these behind. Such *leftover* segments are replayed too, because only the last group tells which they are, and
- * `finish` drops their entries.
+ * `finish` drops their entries. A leftover may overwrite entries of a segment that is deleted already:
+ *
+ *     Segment   Last entry before it   Its entries
+ *     1         0                      1 to 10                          deleted before the crash
+ *     2         10                     8 to 20, from a new leader       leftover
+ *     3         20                     21 to 30                         named as the first by the last group
+ *
+ * Replay begins after entry 10, meets entry 8, and lowers its base to 7 for now. `finish` then makes 20 the base. If
+ * the last group named segment 2, that would be damage, because `WalTail.dropUpTo` never chooses such a segment.
  */
 import { assert } from '../../base/assert.ts';
 import { asBuffer } from '../../base/bytes.ts';
@@ -86,31 +95,37 @@ export class WalReplay {
   readonly #expected: WalExpectation;
   /** Selects what to keep of an accepted entry: all of it, unless the log is read only for display. */
   readonly #retain: (entry: Entry) => Entry;
+
+  // The log so far.
   readonly #segments: SegmentInfo[] = [];
   readonly #entries: Entry[] = [];
   /** The entry before `#entries`; undefined until the first group is read. */
   #base: LogBase | undefined;
-  #last: LogBase = { index: 0, term: 0 };
+  #lastEntry: LogBase = { index: 0, term: 0 };
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
+  /** The oldest segment needed, as recorded in the last accepted group. Those before it are leftovers. */
+  #firstNeededSegment = 0;
+  /** The last segment that lowered `#base`, as segment 2 does in the example, or 0. It must be a leftover. */
+  #segmentThatLoweredBase = 0;
+
+  // What the next file or group must match.
   /** See `SegmentHeader.salt`. */
   #salt: bigint | undefined;
-  /** The current segment's `segmentKey`. */
-  #key = 0;
   /** The number of the last file that was fed, which may be a spare. */
-  #lastSegment = 0;
+  #lastFedSegment = 0;
   /** The last segment ended with a seal, so another must follow. */
   #sealed = false;
+  /** The current segment's `segmentKey`. */
+  #key = 0;
   #nextGroup = 0;
   /** The running CRC after the last accepted group. The next group must store it as `chainBefore`. */
   #chain = 0;
-  /** The oldest segment needed, as recorded in the last accepted group. */
-  #firstSegment = 0;
-  /** The last segment that overwrote entries at or below `#base`. Only a leftover may do so (see `#accept`). */
-  #lastLeftoverSegment = 0;
-  /** The last accepted group with its fillers. `planRepairs` gets it, and `#header`, to repair the end of the log. */
+
+  // The end of the log, which `planRepairs` needs.
+  /** The last accepted group with its fillers. */
   #lastWrite: LastWrite | undefined;
   /** The first sector of the last segment in use. */
-  #header: Buffer = Buffer.alloc(0);
+  #segmentHeader: Buffer = Buffer.alloc(0);
   /** Set once the log's end is found; later segments are spares. */
   #end: (TrailingData & { readonly position: number }) | undefined;
   #spare: { segment: number; sizeBytes: number } | undefined;
@@ -126,12 +141,12 @@ export class WalReplay {
    */
   *feed(name: string, bytes: Uint8Array): Generator<undefined, WalDamage | undefined> {
     const number = parseSegmentName(name);
-    assert(number !== undefined && number > this.#lastSegment, 'segments must be fed in order');
-    if (this.#lastSegment > 0 && number !== this.#lastSegment + 1) {
-      return damageAt(segmentName(this.#lastSegment + 1), 0, `the segment is missing (${name} is there)`);
+    assert(number !== undefined && number > this.#lastFedSegment, 'segments must be fed in order');
+    if (this.#lastFedSegment > 0 && number !== this.#lastFedSegment + 1) {
+      return damageAt(segmentName(this.#lastFedSegment + 1), 0, `the segment is missing (${name} is there)`);
     }
-    this.#lastSegment = number;
-    const file = this.#repairHeader(asBuffer(bytes), number);
+    this.#lastFedSegment = number;
+    const file = this.#repairSegmentHeader(asBuffer(bytes), number);
     const header = decodeSegmentHeader(file);
     if (typeof header === 'string') return damageAt(name, 0, header);
     const mismatch = findSegmentMismatch(header, this.#expected.identity, number, bytes.length, this.#salt);
@@ -142,10 +157,11 @@ export class WalReplay {
     if (this.#end !== undefined) return this.#checkSpare(name, number, file, key);
     this.#sealed = false;
     this.#key = key;
-    this.#header = file.subarray(0, SECTOR_BYTES);
-    const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#last, lowestIndex: Infinity };
+    this.#segmentHeader = file.subarray(0, SECTOR_BYTES);
+    const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#lastEntry, lowestIndex: Infinity };
     this.#segments.push(info);
     const damage = yield* this.#replayGroups(name, info, file);
+    // This is infinite for a segment without entries, so that nothing is copied.
     const entriesBeforeSegment = info.lowestIndex - (this.#base?.index ?? 0) - 1;
     yield* copyIfSparse(this.#entries, entriesBeforeSegment, file);
     return damage;
@@ -163,22 +179,27 @@ export class WalReplay {
     if (this.#sealed || this.#end === undefined) {
       return damageAt(segmentName(current.number + 1), 0, 'the segment is missing (the one before it is sealed)');
     }
-    if (oldest.number > this.#firstSegment) {
-      return damageAt(segmentName(this.#firstSegment), 0, 'the segment is missing (the log begins with it)');
+    if (oldest.number > this.#firstNeededSegment) {
+      return damageAt(segmentName(this.#firstNeededSegment), 0, 'the segment is missing (the log begins with it)');
     }
-    const start = this.#segments.find((info) => info.number === this.#firstSegment);
-    if (start === undefined || this.#lastLeftoverSegment >= start.number) {
-      return damageAt(segmentName(this.#lastLeftoverSegment), 0, 'entries overwrite what came before the log');
+    const start = this.#segments.find((info) => info.number === this.#firstNeededSegment);
+    if (start === undefined || this.#segmentThatLoweredBase >= start.number) {
+      return damageAt(segmentName(this.#segmentThatLoweredBase), 0, 'entries overwrite what came before the log');
     }
     if (start !== oldest) {
+      // `#base` has only fallen since the oldest segment, so this count is not negative.
       this.#entries.splice(0, start.base.index - this.#base.index);
       this.#base = start.base;
     }
     // 2. Check that the log is as long as it is known to have been.
     const { position, dirtyEnd, vote } = this.#end;
     const file = segmentName(current.number);
-    if (lastAtLeast !== undefined && this.#last.index < lastAtLeast) {
-      return damageAt(file, position, `the log ends at index ${this.#last.index}, yet it once reached ${lastAtLeast}`);
+    if (lastAtLeast !== undefined && this.#lastEntry.index < lastAtLeast) {
+      return damageAt(
+        file,
+        position,
+        `the log ends at index ${this.#lastEntry.index}, yet it once reached ${lastAtLeast}`,
+      );
     }
     // 3. Plan how writing continues. `vote` is that of a torn group, and `dirtyEnd` the end of that group's remains.
     const tail = new WalTail({
@@ -190,15 +211,16 @@ export class WalReplay {
       position,
       nextGroup: this.#nextGroup,
       chain: this.#chain,
-      last: this.#last,
+      last: this.#lastEntry,
       hardState: this.#hardState,
-      firstSegment: this.#firstSegment,
+      firstSegment: this.#firstNeededSegment,
     });
-    const hardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
-    const end = { lastWrite, header: this.#header, hardState: this.#hardState, vote, dirtyEnd };
+    // The member gets the torn group's vote. The repair compares it with the one in the valid groups, and saves it.
+    const recoveredHardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
+    const end = { lastWrite, header: this.#segmentHeader, hardState: this.#hardState, vote, dirtyEnd };
     return {
       type: 'log',
-      loaded: { hardState, base: this.#base, entries: this.#entries },
+      loaded: { hardState: recoveredHardState, base: this.#base, entries: this.#entries },
       tail,
       // Bytes after the end are the remains of a torn write. If only its fillers were torn, its group was accepted.
       droppedTornGroup: dirtyEnd > position && !lacksFillersOnly(lastWrite, current.number, position),
@@ -211,7 +233,7 @@ export class WalReplay {
    * A segment's first write shares a page with the header, so tearing it may damage both. If that is what
    * happened, this returns the file with a recomputed header. The previous segment's seal proves that it is ours.
    */
-  #repairHeader(file: Buffer, number: number): Buffer {
+  #repairSegmentHeader(file: Buffer, number: number): Buffer {
     if (!this.#sealed || this.#salt === undefined || decodeSegmentFormat(file) !== undefined) return file;
     const header = { ...this.#expected.identity, salt: this.#salt, number, sizeBytes: file.length };
     return restoreHeader(file, header, this.#nextGroup, this.#chain);
@@ -229,8 +251,8 @@ export class WalReplay {
         header.offset === position &&
         header.number === this.#nextGroup &&
         header.chainBefore === this.#chain &&
-        header.base.index === this.#last.index &&
-        header.base.term === this.#last.term;
+        header.base.index === this.#lastEntry.index &&
+        header.base.term === this.#lastEntry.term;
       if (!followsLastGroup) {
         return damageAt(name, position, `group ${header.number} does not follow group ${this.#nextGroup - 1}`);
       }
@@ -246,7 +268,7 @@ export class WalReplay {
           ? { ...this.#lastWrite, end: position }
           : { group: header, file, end: position };
       if (!header.seal) continue;
-      // Bytes after a seal are ignored: the seal is chained to the next segment's first group.
+      // Bytes after a seal are ignored. They cannot hide a group, because the next segment continues the seal's chain.
       this.#sealed = true;
       return undefined;
     }
@@ -255,7 +277,7 @@ export class WalReplay {
   /** Takes the start of the log from the oldest segment's first group. */
   #setLogStart(header: GroupHeader, info: SegmentInfo): void {
     this.#base = header.base;
-    this.#last = header.base;
+    this.#lastEntry = header.base;
     this.#nextGroup = header.number;
     this.#chain = header.chainBefore;
     info.base = header.base;
@@ -266,31 +288,30 @@ export class WalReplay {
     assert(this.#base !== undefined, 'the base of the log must be known');
     const first = entries[0];
     if (first !== undefined) {
-      if (first.index > this.#last.index + 1) {
-        return `group ${header.number} begins at index ${first.index}, the log ends at ${this.#last.index}`;
+      if (first.index > this.#lastEntry.index + 1) {
+        return `group ${header.number} begins at index ${first.index}, the log ends at ${this.#lastEntry.index}`;
       }
-      // The group replaces entries from before the oldest file. `WalTail.dropUpTo` never lets the log begin at such a
-      // place, so this must be a leftover segment, whose predecessors are already deleted. `finish` checks that.
+      // The group replaces entries from before the oldest file, as in the example. `finish` checks that it is leftover.
       if (first.index <= this.#base.index) {
         // The term is unknown, and never used: `finish` replaces this base or reports damage.
         this.#base = { index: first.index - 1, term: Number.NaN };
-        this.#lastLeftoverSegment = info.number;
+        this.#segmentThatLoweredBase = info.number;
       }
       this.#entries.length = first.index - this.#base.index - 1;
       for (const entry of entries) {
         if (entry.index !== this.#base.index + 1 + this.#entries.length) return `group ${header.number} has a gap`;
         this.#entries.push(this.#retain(entry));
-        this.#last = { index: entry.index, term: entry.term };
+        this.#lastEntry = { index: entry.index, term: entry.term };
       }
       info.lowestIndex = Math.min(info.lowestIndex, first.index);
     }
-    if (header.hardState.commit > this.#last.index) {
-      return `commit ${header.hardState.commit} was synced, yet the log ends at index ${this.#last.index}`;
+    if (header.hardState.commit > this.#lastEntry.index) {
+      return `commit ${header.hardState.commit} was synced, yet the log ends at index ${this.#lastEntry.index}`;
     }
     this.#hardState = header.hardState;
     this.#chain = header.chainAfter;
     this.#nextGroup = header.number + 1;
-    this.#firstSegment = header.firstSegment;
+    this.#firstNeededSegment = header.firstSegment;
     return undefined;
   }
 
@@ -300,11 +321,13 @@ export class WalReplay {
    */
   #endLogAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
     // The first group cannot be torn: a log is created with it, and is trimmed only to begin at a synced group.
-    if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
+    const isFirstHeaderBad = this.#base === undefined;
+    const areFirstRecordsBad = badGroup !== undefined && this.#lastWrite === undefined;
+    if (isFirstHeaderBad || areFirstRecordsBad) {
       return damageAt(name, position, 'the first group of the log is damaged');
     }
     const last = this.#lastWrite?.group;
-    const lastWriteOffset = last?.segment === this.#lastSegment ? last.offset : undefined;
+    const lastWriteOffset = last?.segment === this.#lastFedSegment ? last.offset : undefined;
     const logEnd = { position, key: this.#key, nextGroup: this.#nextGroup, chain: this.#chain };
     const trailing = scanTrailingData(file, { ...logEnd, badGroup, lastWriteOffset });
     if (trailing.laterGroup !== undefined) {
@@ -322,6 +345,7 @@ export class WalReplay {
     if (!isBlank && isInUse(file, key)) {
       return damageAt(segmentName(current), this.#end?.position ?? 0, `the log ends here, yet ${name} is in use`);
     }
+    // A file with stray bytes, but no part of a group, is not used as the spare. A new spare replaces it.
     if (isBlank && number === current + 1) this.#spare = { segment: number, sizeBytes: file.length };
     return undefined;
   }

@@ -10,7 +10,7 @@
  *
  * Drives and page caches write whole 4 KiB pages, and a power failure may damage a whole page. Each write therefore
  * starts at a page boundary and is padded to the next boundary, so that it never shares a page with an earlier write.
- * The exception is a segment's first write, which follows the header; the header can be recomputed.
+ * The exception is a segment's first write, which follows the header. `restoreHeader` can recompute that.
  */
 
 import { assert } from '../../base/assert.ts';

@@ -4,8 +4,13 @@
  * Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced group
  * records that it is no longer needed), R6 (persist before sending).
  *
- * The log is a sequence of fixed-size files, the *segments*, which hold one group per write (`wal-group.ts`). When a
- * group does not fit, a *rollover* moves on to the next segment in three steps, each synced before the next:
+ * The log is a sequence of fixed-size files, the *segments*, which hold one group per write (`wal-group.ts`). A power
+ * failure may damage the whole 4 KiB page that is being written, so a write never shares a page with an earlier one:
+ *
+ *     | header, write 1 | write 2 | write 3, of two pages | zeros … | the last page, kept for the seal |
+ *                                                         ^ position
+ *
+ * When a group does not fit, a *rollover* moves on to the next segment in three steps, each synced before the next:
  * 1. Create the next segment. It has usually been preallocated, as the *spare*.
  * 2. End the current segment with an empty group, its *seal*. From then on, a missing successor is damage.
  * 3. Write the group to the new segment.
@@ -39,7 +44,7 @@ type GroupKind = 'plain' | 'withVoteCopy' | 'seal';
 export interface SegmentInfo {
   readonly number: number;
   readonly sizeBytes: number;
-  /** The log's last entry when the segment was opened. */
+  /** The log's last entry when the segment was opened. Replay takes it as the log's base if the log begins here. */
   base: LogBase;
   /** Lowest index of its entries; `Infinity` if it holds none. */
   lowestIndex: Index;
@@ -48,19 +53,20 @@ export interface SegmentInfo {
 /** The state of a `WalTail`, created by `freshTail` or by replay. */
 export interface TailState {
   readonly identity: WalIdentity;
-  /** See `SegmentHeader.salt`. */
+  /** A random number in each segment's header, which tells this log from others with the same identity. */
   readonly salt: bigint;
   /** Size of new segments, unless a group needs more. */
   readonly segmentBytes: number;
   /** Segments in use, ascending; the last one is written to. */
   readonly segments: SegmentInfo[];
-  /** The last segment's `segmentKey`. */
+  /** The last segment's `segmentKey`. It seeds the CRCs of group headers, so that they are valid only in that file. */
   key: number;
   /** Offset of the next group: after the header or at the start of a page, unless the last write was cut short. */
   position: number;
   nextGroup: number;
   /** The running CRC after the last group, from which the next group's CRCs continue. */
   chain: number;
+  /** The index and term of the log's last entry. */
   last: LogBase;
   hardState: HardState;
   /** The oldest segment needed, to be recorded in the next group. */
@@ -87,7 +93,7 @@ export function freshTail(identity: WalIdentity, salt: bigint, base: LogBase, se
 /** Plans writes, and advances as if each had succeeded. After a failure, neither it nor the log may be used (S4). */
 export class WalTail {
   readonly #state: TailState;
-  /** The oldest segment needed, as recorded in the last planned group. */
+  /** The oldest segment needed, as recorded in the last planned group. `takeDroppable` keeps it and all later ones. */
   #recordedFirstSegment: number;
   readonly #buffer = new ScratchBuffer(reusedBytesMax);
 
@@ -97,7 +103,7 @@ export class WalTail {
     this.#recordedFirstSegment = state.firstSegment;
   }
 
-  /** Bytes left in the current segment, without the page reserved for the seal. */
+  /** Bytes left in the current segment before its last whole page. The format allows a file to end within a page. */
   get freeBytes(): number {
     const state = this.#state;
     const current = state.segments.at(-1);
@@ -159,18 +165,21 @@ export class WalTail {
   /**
    * The next write must begin at a page boundary, but a crash or an older release may have left the log's end inside a
    * page. This pads that page with fillers, or rolls over if no space for a seal would remain after it. `page` is the
-   * page's contents before `position`, and is written again.
+   * page's contents before `position`, and is written again. That endangers synced data, so the caller first saves
+   * the write in a journal (`wal-repair.ts`).
    */
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
     const current = state.segments.at(-1);
     assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page must end at `position`');
     const offset = pageStart(state.position);
-    if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) return this.#rollOver(0);
+    // Normal writes leave a page for the seal, but the seal itself takes only a sector.
+    const fitsSealAfterPage = offset + PAGE_BYTES + SECTOR_BYTES <= current.sizeBytes;
+    if (!fitsSealAfterPage) return this.#rollOver(0);
     const bytes = Buffer.concat([page], PAGE_BYTES);
     const fields = this.#groupFields(state.hardState, 'plain');
     const { chainAfter, nextNumber } = encodeFillers(bytes, page.length, fields, offset);
-    this.#moveTo(offset + PAGE_BYTES, nextNumber, chainAfter);
+    this.#advancePastWrite(offset + PAGE_BYTES, nextNumber, chainAfter);
     return [{ type: 'write', segment: current.number, offset, bytes }];
   }
 
@@ -182,7 +191,8 @@ export class WalTail {
     for (const info of state.segments.toReversed()) {
       lowestIndex = Math.min(lowestIndex, info.lowestIndex);
       const needsEarlierEntries = info.base.index > index;
-      // If a new leader has overwritten the segment's base entry since, the term recorded for that base is wrong.
+      // Suppose that the segment was opened after entry 10 of term 2, and a new leader has since replaced the entries
+      // from 8 on. A log that began here would still name term 2 for its base, entry 10.
       const isBaseOverwritten = lowestIndex <= info.base.index;
       if (needsEarlierEntries || isBaseOverwritten) continue;
       state.firstSegment = Math.max(state.firstSegment, info.number);
@@ -242,7 +252,7 @@ export class WalTail {
     const fields = this.#groupFields(hardState, kind);
     // A seal is planned together with the next group, so it cannot use the shared buffer.
     const { bytes, nextNumber, chainAfter } = encodeGroup(fields, entries, fields.seal ? undefined : this.#buffer);
-    this.#moveTo(offset + bytes.length, nextNumber, chainAfter);
+    this.#advancePastWrite(offset + bytes.length, nextNumber, chainAfter);
     return { type: 'write', segment: this.segment, offset, bytes };
   }
 
@@ -265,7 +275,8 @@ export class WalTail {
     };
   }
 
-  #moveTo(position: number, nextGroup: number, chain: number): void {
+  /** The write has recorded `firstSegment`, so older segments may be deleted once it is on disk. */
+  #advancePastWrite(position: number, nextGroup: number, chain: number): void {
     const state = this.#state;
     state.position = position;
     state.nextGroup = nextGroup;

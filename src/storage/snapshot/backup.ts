@@ -194,7 +194,7 @@ async function collectLeases(
       const decoded = decodeRecord(reverify(checker, record));
       if (typeof decoded !== 'object') continue;
       if (decoded.type === 'lease') range.add(decoded);
-      // Leases sort before key versions.
+      // Leases sort before key versions, so none follows.
       if (decoded.type === 'version') return;
     }
   }

@@ -80,6 +80,7 @@ export class SnapshotStage {
   #staged: (StagedBackend & Pick<IncomingSnapshot, 'header' | 'directory'>) | undefined;
   /** An install has taken the staged backend and is not finished: its directory must not be touched. */
   #isInstalling = false;
+  /** A repair is using the directory (`reserve`). */
   #isReserved = false;
   readonly #queue = new SerialQueue();
   /** Callers of `settled`. */

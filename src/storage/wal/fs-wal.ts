@@ -6,14 +6,21 @@
  * acknowledged), S5 (growth stops before space runs out), R6 (persist before sending), R13 (no participation after data
  * loss).
  *
- * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also
- * reserves disk space. If it cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node
- * rejects requests that grow the state. Allocation is retried, and writes continue until the current segment is full
- * (`reserveBytes`). Copy-on-write file systems (ZFS, and btrfs without `chattr +C` or with a snapshot) reserve nothing,
- * so a full disk fails the next write there.
+ * The *spare* is the next segment, preallocated in the background. A rollover from segment 7 to 8 goes like this:
+ * 1. `#ensureSpare` waits for the background work. The spare is then normally segment 8, and otherwise is created now.
+ * 2. A synced write seals segment 7.
+ * 3. `#switchIfSpare` makes segment 8 the current one, and queues the creation of 9. A synced write adds the group.
  *
- * Running out of file descriptors does not count as low space: allocation is retried, and a rollover waits for a
- * limited time.
+ * The spare also reserves disk space. If it cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that
+ * the node rejects requests that grow the state. Writes continue until the current segment is full (`reserveBytes`).
+ * Copy-on-write file systems (ZFS, and btrfs without `chattr +C` or with a snapshot) reserve nothing, so a full disk
+ * fails the next write there.
+ *
+ *     Creating a segment fails        In the background               In step 1, while a write waits
+ *     for lack of space               `spaceLow`, and it is retried   as with any other error
+ *     for lack of a file descriptor   it is retried                   it is retried for 10 s, then as any other error
+ *     otherwise, with `shouldRetry`   it is retried                   it is retried for as long as that holds
+ *     otherwise                       the next write fails            the write fails
  */
 
 import { execFile } from 'node:child_process';
@@ -35,21 +42,24 @@ import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
 import { replaySegments } from './open.ts';
 import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
-/** Delay before a spare is retried, for lack of space or of a descriptor. */
+/** The delay before the creation of a spare is retried in the background. */
 const SPARE_RETRY_MS = 1_000;
-/**
- * The delay between attempts to create a segment that a write is waiting for, and the most attempts while no file
- * descriptor is free.
- */
-const DESCRIPTOR_RETRY_MS = 100;
+/** The delay between attempts to create a segment that a write is waiting for. */
+const ROLLOVER_RETRY_MS = 100;
+/** The most of those attempts while no file descriptor is free. */
 const DESCRIPTOR_ATTEMPTS_MAX = 100;
+/** A segment's header takes a sector, and a page is kept for its seal. */
+const HEADER_AND_SEAL_BYTES = SECTOR_BYTES + PAGE_BYTES;
 
 /** Callbacks to the member that uses the WAL. */
 interface WalOwner {
   /** Called before a file is created or removed. Rejects if another process has taken the directory over. */
   assertOwned(): Promise<void>;
   onDamage(description: string): void;
-  /** Called if a segment cannot be created or removed. If true, the log stays usable, and a creation is retried. */
+  /**
+   * Called if a segment cannot be created or removed. If true, the log stays usable, and a creation is retried.
+   * `MemberStorage` returns true while its files are damaged or the disk is full, until a repair takes over.
+   */
   shouldRetry(error: Error): boolean;
 }
 
@@ -161,7 +171,7 @@ export class FsWal implements Wal {
 
   /** The preallocated bytes that remain: the rest of the current segment, and the spare without header and seal. */
   get reserveBytes(): number {
-    return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - PAGE_BYTES - SECTOR_BYTES);
+    return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - HEADER_AND_SEAL_BYTES);
   }
 
   /** The segment with the last synced write. */
@@ -174,7 +184,7 @@ export class FsWal implements Wal {
     return this.#spaceLow;
   }
 
-  /** The first failed write or sync: the process must exit (S4). */
+  /** The first failed write or sync. The log then takes no more writes (S4). */
   get failure(): Error | undefined {
     return this.#failure;
   }
@@ -189,7 +199,7 @@ export class FsWal implements Wal {
     else setImmediate(() => this.#finish(done, error));
   }
 
-  /** Deletes nothing yet. The next write records where the log now begins, and the older segments go after it. */
+  /** Deletes nothing yet. Older segments are deleted once the next write has recorded where the log now begins. */
   dropUpTo(index: Index): void {
     this.#tail.dropUpTo(index);
   }
@@ -247,11 +257,11 @@ export class FsWal implements Wal {
       else this.#runSteps(steps, index + 1, done);
     };
     if (step.type === 'create') this.#ensureSpare(step).then(() => next(), next);
-    else this.#files.writeSynced(this.#switchToSegment(step.segment), step.bytes, step.offset, next);
+    else this.#files.writeSynced(this.#switchIfSpare(step.segment), step.bytes, step.offset, next);
   }
 
   /** Returns the descriptor for a write to `segment`. If that is the spare, it becomes the current segment. */
-  #switchToSegment(segment: number): number {
+  #switchIfSpare(segment: number): number {
     if (this.#spare?.segment === segment) {
       void this.#files.close(this.#fd);
       this.#fd = this.#spare.fd;
@@ -271,11 +281,11 @@ export class FsWal implements Wal {
       const old = this.#spare;
       this.#spare = undefined;
       if (old !== undefined) await this.#files.close(old.fd);
-      for (let attemptsLeft = DESCRIPTOR_ATTEMPTS_MAX; this.#spare === undefined; attemptsLeft--) {
+      for (let attempt = 1; this.#spare === undefined; attempt++) {
         await this.#createSpare(createStep).catch((error: Error) => {
-          const waitsForDescriptor = isOutOfDescriptors(error) && attemptsLeft > 1;
+          const waitsForDescriptor = isOutOfDescriptors(error) && attempt < DESCRIPTOR_ATTEMPTS_MAX;
           if (!waitsForDescriptor && !this.#shouldRetry(error)) throw error;
-          return sleep(DESCRIPTOR_RETRY_MS);
+          return sleep(ROLLOVER_RETRY_MS);
         });
       }
     });
@@ -284,8 +294,8 @@ export class FsWal implements Wal {
   }
 
   /**
-   * Creates the next segment in the background. Its number is fixed here, because `#tail` may roll over before the work
-   * runs.
+   * Creates the next segment in the background. Its number is fixed here, because `#tail` may plan a rollover before
+   * the work runs. It would then name segment 9 while 8 does not exist yet, and replay takes such a gap for damage.
    */
   #queueSpare(): void {
     if (this.#spare !== undefined || this.#isSpareQueued || this.#closed) return;
@@ -308,8 +318,8 @@ export class FsWal implements Wal {
   }
 
   /**
-   * Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless
-   * `shouldRetry` holds.
+   * Queues the creation of a spare or the removal of a segment, with the error handling in the table above. Only a
+   * creation is retried. A segment that could not be removed stays until the next start.
    */
   #runInBackground(work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: Error) => {

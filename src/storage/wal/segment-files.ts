@@ -57,7 +57,7 @@ export class SegmentFiles {
   readonly directory: string;
   /**
    * Rejects if another process has taken over the directory. That process calls `fence`, so our writes to open files
-   * are harmless. Creating, renaming or removing a file would still do harm, so each of these calls this first.
+   * are harmless. Creating, renaming or removing a file would still do harm, so `create` and `remove` call this first.
    */
   assertOwned: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
@@ -172,6 +172,7 @@ export class SegmentFiles {
         if (error) done(error);
         else if (written <= 0) done(new Error('the write made no progress'));
         else if (offset + written < bytes.length) writeFrom(offset + written);
+        // Where no sync is needed, `durableWriteFlag` has made the write itself durable.
         else if (needsSyncAfterWrite) this.#calls.fsync(fd, done);
         else done();
       });

@@ -73,8 +73,9 @@ export class LevelStore {
       valueEncoding: 'view',
       createIfMissing: isNew,
       errorIfExists: isNew,
-      // Disabled so that the tables can be parsed directly. With a million leases, writes are a quarter cheaper, and
-      // the files take 96 MB instead of 45. `writeBufferSize` keeps its default, because larger values gain little.
+      // Disabled so that the tables can be parsed directly. Without compression, the writes of a million leases are a
+      // quarter cheaper, and their files take 96 MB instead of 45. `writeBufferSize` keeps its default, because larger
+      // values gain little.
       compression: false,
       // LevelDB makes one system call per block, and there are no point lookups that would need small blocks.
       blockSize: 64 * 1024,
@@ -135,6 +136,7 @@ export class LevelStore {
       const all = { directory: this.directory, tables };
       // Check that the tables show the same state as LevelDB does. The first record holds the digest of the whole
       // state, and loading verifies all other records against it. So the visitor compares that one, and stops.
+      // Outdated tables fail either this comparison or that verification.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       const compareFirst: RecordVisitor = ({ value }) => {
@@ -185,7 +187,7 @@ export class LevelStore {
   }
 
   /**
-   * Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect.
+   * Retrying is safe: LevelDB opens a new file before it applies a write, so without a descriptor it writes nothing.
    */
   async #write(ops: BackendOps): Promise<void> {
     this.#lastWritten = await withDescriptorRetry(() => writeAtomically(this.#store, this.#directoryHandle, ops));

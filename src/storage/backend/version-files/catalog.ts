@@ -62,7 +62,7 @@ export function isCatalogRecord({ key }: BackendRecord): boolean {
   return key.length === catalogKey.size && catalogRange.from.every((byte, i) => key[i] === byte);
 }
 
-/** The keys of one file's records are in [from, to). */
+/** The keys of one file's records are in [from, to). `to` is the key of its last record, with a zero byte appended. */
 export function fileKeyRange(file: VersionFile): typeof catalogRange {
   return { from: allocateRecord(file, 0, 0), to: allocateRecord(file, FILE_RECORD_NUMBER, 1) };
 }

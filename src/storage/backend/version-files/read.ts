@@ -52,7 +52,7 @@ type Positions = ReadonlySet<number | string>;
 /**
  * Passes each pack of live versions to `visit`, and returns false if that stopped the scan. Set `verifiesDigest` if the
  * caller checks the backend's digest before it uses any record. The digest covers all live versions, so the checksums
- * of a file that has no others are then skipped.
+ * of a file without swept versions are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,

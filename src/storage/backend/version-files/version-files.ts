@@ -1,7 +1,8 @@
 /**
  * Writes and merges a backend's version files, one change at a time.
- * - A write appends new versions to the last file, in checksummed *runs* (`runs.ts`). A version that is *swept*
- *   (deleted by compaction) stays in its file, and is only listed in the catalog (`catalog.ts`). The others are *live*.
+ * - A write appends new versions to the last file, in checksummed *runs* that are padded to whole pages (`runs.ts`).
+ * - A version that is *swept* (deleted by compaction) stays in its file, and is only listed in the catalog
+ *   (`catalog.ts`). The others are *live*. A file without live versions is deleted.
  * - A merge copies the live versions of adjacent files to one new file, to reclaim the space of the swept ones.
  *
  * A crash must leave all of a change or none. So data is synced before the catalog refers to it, the catalog changes in
@@ -68,6 +69,7 @@ export class VersionFiles {
   readonly #level: LevelStore;
   readonly #retired: RetiredFiles;
   readonly #fileBytes: number;
+  /** The new versions that are collected in memory, until `#writeRun` appends them to a file. */
   readonly #run = new RunWriter();
   /** Sorted by first key. */
   #files: VersionFile[] = [];
@@ -115,21 +117,24 @@ export class VersionFiles {
     // 1. Append the new versions to files, note the swept ones, and collect everything else for LevelDB.
     for (const op of ops.packed?.() ?? ops) {
       const isPack = op instanceof RecordPack;
-      if (!isPack && op.key[0] !== VERSION_FAMILY) {
-        levelOps.push(op);
-      } else if (isPack || isPut(op)) {
+      if (isPack || (isVersion(op) && isPut(op))) {
+        // New versions. A run never spans two files, so its file is chosen when it starts.
         const startsRun = this.#run.recordBytes === 0;
         if (startsRun) markChanged(changes, this.#ensureFile(isPack ? firstPackKey(op) : op.key));
         this.#run.add(op);
-        if (this.#run.isFull) await this.#endRun();
-      } else {
+        if (this.#run.isFull) await this.#writeRun();
+      } else if (isVersion(op)) {
+        // The deletion of a swept version.
         const wasInFile = this.#sweep(op, changes);
         if (!wasInFile) levelOps.push(op);
+      } else {
+        levelOps.push(op);
       }
       if (pauses.due(isPack ? op.count / packedVersionsPerOp : 1)) await this.#level.scheduler.pause();
     }
-    await this.#endRun();
-    // 2. Update the catalog's records of the changed files.
+    await this.#writeRun();
+    // 2. Update the catalog's records of the changed files, except for the empty ones, whose records step 3 removes.
+    // `liveBytes` is exact only now, because a swept version may have been in the run that was not yet written.
     for (const [file, { positions }] of changes) {
       assert(file.liveBytes >= 0, 'K6: a version must be swept only once');
       if (file.liveBytes === 0) continue;
@@ -137,14 +142,14 @@ export class VersionFiles {
       levelOps.push(encodeFileRecord(file));
       if (pauses.due()) await this.#level.scheduler.pause();
     }
-    // 3. Commit, and remove the files that have no live version left.
+    // 3. Commit, and remove the files that have no live version left. The open file may be one of them.
     if (this.#appender?.file.liveBytes === 0) await this.endFile();
     const emptied = [...changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
     if (emptied.length > 0) this.#files = this.#files.filter(({ liveBytes }) => liveBytes > 0);
     await this.#commit(emptied, levelOps);
   }
 
-  /** Makes the following merges reclaim all versions swept so far. */
+  /** Makes the following merges reclaim all versions swept so far. Closes the open file, which no merge takes. */
   async requestReclaim(): Promise<void> {
     await this.endFile();
     this.#reclaimBelow = this.#lastNumber + 1;
@@ -158,9 +163,9 @@ export class VersionFiles {
   }
 
   /**
-   * Merges one group of files, dropping swept versions and padding. Returns false if there is nothing to merge, or not
-   * enough space or descriptors. A damaged file is reported and excluded from later merges; the result is then true, so
-   * that merging continues.
+   * Merges one group of files, dropping swept versions and the padding of runs. Returns whether to call this again:
+   * - True after a merge. Also true after finding a damaged file, which is reported and left out of later merges.
+   * - False if there is nothing to merge, or not enough space or descriptors.
    */
   async merge(owner: BackendOwner): Promise<boolean> {
     const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
@@ -175,11 +180,15 @@ export class VersionFiles {
       // Delete the partial output now. It has no readers, and the next write may need the space.
       if (merged.file.number > 0) this.#retired.remove(merged.file.number);
       await this.#retired.settled();
-      if (error instanceof VersionFileError) owner.onDamage(error.message);
-      else if (isNoSpace(error) || isOutOfDescriptors(error)) this.#nextMergeMs = performance.now() + mergeRetryMs;
-      else throw error;
-      return error instanceof VersionFileError;
+      if (error instanceof VersionFileError) {
+        owner.onDamage(error.message);
+        return true;
+      }
+      if (!isNoSpace(error) && !isOutOfDescriptors(error)) throw error;
+      this.#nextMergeMs = performance.now() + mergeRetryMs;
+      return false;
     }
+    // `MemberStorage` checks the ownership before each write, but the backend starts merges by itself.
     await owner.assertOwned();
     this.#files.splice(this.#files.indexOf(first), group.length, merged.file);
     await this.#commit(group, [encodeFileRecord(merged.file)]);
@@ -203,7 +212,8 @@ export class VersionFiles {
     return this.#appender.file;
   }
 
-  async #endRun(): Promise<void> {
+  /** Appends and syncs `#run`, which empties it and raises the file's `length` and `liveBytes`. Closes a full file. */
+  async #writeRun(): Promise<void> {
     const appender = this.#appender;
     if (appender === undefined) return;
     await withDescriptorRetry(() => appender.write(this.#run));
@@ -271,10 +281,15 @@ async function readCatalog(level: LevelStore, range: typeof catalogRange): Promi
   return files;
 }
 
+function isVersion(op: BackendOp): boolean {
+  return op.key[0] === VERSION_FAMILY;
+}
+
 function isPut(op: BackendOp): op is BackendRecord {
   return op.value !== undefined;
 }
 
+/** Adds the file to `changes`, and returns its list of swept versions, which stays empty if it has only grown. */
 function markChanged(changes: Map<VersionFile, SweptList>, file: VersionFile): SweptList {
   const swept = changes.get(file) ?? new SweptList();
   changes.set(file, swept);
@@ -287,7 +302,7 @@ function findFile(files: readonly VersionFile[], key: Uint8Array): VersionFile |
   while (low < high) {
     const middle = (low + high) >>> 1;
     const { firstKey } = files[middle] as VersionFile;
-    // Compare the keys at the first byte in which they differ, or else at their last byte.
+    // This is `compareBytes(firstKey, key) <= 0` without a native call. The first differing byte decides, or the last.
     let i = 0;
     while (i < VERSION_KEY_BYTES - 1 && firstKey[i] === key[i]) i++;
     if ((firstKey[i] as number) <= (key[i] as number)) low = middle + 1;

@@ -1,7 +1,7 @@
 /**
  * Extracts the state from an etcd database: the leases, the users, and either the newest value of each key (`versions`)
- * or all that compaction has kept (`history`). A key whose lease is missing is detached, as etcd does at its next
- * start.
+ * or all that compaction has kept (`history`). A key whose lease is missing is kept without a lease, as etcd does at
+ * its next start.
  *
  * The bucket `key` has one item per *change*, a put or a deletion, in the order of revision and sub-revision. An
  * *index* here is the position of an item in that bucket.
@@ -25,6 +25,8 @@ export interface RestoredLease {
   /** Whether the lease is key-bound. */
   readonly withKeys: boolean;
 }
+
+type EtcdChange = RevisionKey & { readonly index: number; readonly kv: KeyValue };
 
 export class EtcdState {
   readonly revision: number = 1;
@@ -54,7 +56,8 @@ export class EtcdState {
       const index = changes++;
       const { revision, isDeletion } = requireValid(readRevisionKey(key), 'a revision');
       this.revision = revision;
-      // `etcdutl snapshot restore --bump-revision` records the new revision with an empty value.
+      // `etcdutl snapshot restore --bump-revision` records the new revision with an empty value. It also marks that
+      // revision as compacted, so `history` expects no change there.
       if (value.length === 0) continue;
       const kv = requireValid(readKeyValue(value), `the change at revision ${revision}`);
       newest.record(kv.key, isDeletion ? 'deletion' : index);
@@ -69,6 +72,7 @@ export class EtcdState {
       if (name === lockTtlItem && value.length === 8) {
         this.lockTtlMs = Math.min(Number(value.readBigUInt64BE()), leaseTtlSecondsMax * 1_000);
       }
+      // A compaction that is only scheduled counts too, because etcd may have removed a part of its versions.
       if (/^(scheduled|finished)CompactRev$/.test(name)) {
         this.compactRevision = Math.max(this.compactRevision, readRevisionKey(value)?.revision ?? 0);
       }
@@ -101,27 +105,45 @@ export class EtcdState {
 
   /**
    * The versions that remain when the last compaction is complete, oldest first: the value that each key had at the
-   * compacted revision, and all changes from that revision on. Throws if a later revision is missing.
+   * compacted revision, and all changes from that revision on. Throws if a later revision is missing. With a
+   * compaction at revision 5, and positions written as revision.sub:
+   *
+   *     2.0  put a    dropped, because 3.1 has replaced it
+   *     3.1  put a    kept at its position, because it is the value of `a` at revision 5
+   *     5.2  put b    kept as 5.0, if etcd has removed 5.0 and 5.1
+   *     6.0  put a    kept, like every later change
+   *
+   * From the compacted revision on, the store finds a change by counting, so it allows no gap in the sub-revisions.
    */
   *history(): Generator<KeyVersion> {
-    const isKept = this.#findValuesAtCompaction();
-    let last = { revision: Math.max(1, this.compactRevision), sub: -1 };
-    for (const { index, revision, sub, isDeletion, kv } of this.#changes()) {
-      if (revision < this.compactRevision && isKept[index] !== 1) continue;
-      if (revision > last.revision + 1) throw new EtcdFileError(`its history lacks revision ${last.revision + 1}`);
-      // etcd may have removed some changes of the compacted revision, which leaves gaps in its sub-revisions. So from
-      // that revision on, the changes of each revision are numbered again from 0.
-      const isRenumbered = revision >= last.revision;
-      if (isRenumbered) last = { revision, sub: revision === last.revision ? last.sub + 1 : 0 };
-      const position = { modRevision: revision, sub: isRenumbered ? last.sub : sub };
-      const lease = this.#isNewest[index] === 1 && !this.#leases.has(kv.lease) ? NO_LEASE : kv.lease;
-      // Version 0 marks a tombstone.
-      yield createDetachedVersion({ ...kv, ...position, lease, version: isDeletion ? 0 : kv.version });
+    const isValueAtCompaction = this.#findValuesAtCompaction();
+    // The revision whose changes are being numbered. The first is the compacted one, or 1 if there is none.
+    let current = Math.max(1, this.compactRevision);
+    let nextSub = 0;
+    for (const change of this.#changes()) {
+      const { index, revision } = change;
+      if (revision < this.compactRevision && isValueAtCompaction[index] !== 1) continue;
+      if (revision < current) {
+        // A value from before the compaction.
+        yield this.#toVersion(change, change.sub);
+        continue;
+      }
+      if (revision > current + 1) throw new EtcdFileError(`its history lacks revision ${current + 1}`);
+      if (revision > current) nextSub = 0;
+      current = revision;
+      yield this.#toVersion(change, nextSub++);
     }
-    if (last.revision < this.revision) throw new EtcdFileError(`its history lacks revision ${last.revision + 1}`);
+    if (current < this.revision) throw new EtcdFileError(`its history lacks revision ${current + 1}`);
   }
 
-  /** Like `#isNewest`, but as of the compacted revision. */
+  #toVersion({ index, revision, isDeletion, kv }: EtcdChange, sub: number): KeyVersion {
+    // Only a key's newest version attaches it to a lease. An older one merely records the lease that it had then.
+    const lease = this.#isNewest[index] === 1 && !this.#leases.has(kv.lease) ? NO_LEASE : kv.lease;
+    // Version 0 marks a tombstone.
+    return createDetachedVersion({ ...kv, modRevision: revision, sub, lease, version: isDeletion ? 0 : kv.version });
+  }
+
+  /** Like `#isNewest`, but as of the compacted revision, including its own changes. */
   #findValuesAtCompaction(): Uint8Array {
     const newest = new NewestChanges(this.#seed);
     for (const { index, revision, isDeletion, kv } of this.#changes()) {
@@ -133,7 +155,7 @@ export class EtcdState {
     return isKept;
   }
 
-  *#changes(): Generator<RevisionKey & { readonly index: number; readonly kv: KeyValue }> {
+  *#changes(): Generator<EtcdChange> {
     let index = -1;
     for (const { key, value } of this.#file.items('key')) {
       index++;

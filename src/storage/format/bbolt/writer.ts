@@ -36,7 +36,7 @@ interface PageItem {
 
 /**
  * Decides where the nodes of one level end, for both passes. A node ends before the item that would overfill its page,
- * but not before it has two items.
+ * but not before it has two items, so that each level has fewer nodes than the one below.
  */
 class PageSplitter {
   #items = 0;
@@ -104,7 +104,7 @@ export class TreeSize {
   }
 }
 
-const pagesPerPart = 1_024;
+const nodesPerPart = 1_024;
 
 /**
  * The first key and page number of each node on one level of a tree. There can be hundreds of thousands, so they are
@@ -115,7 +115,7 @@ class TreeLevel {
   length = 0;
 
   add(key: Uint8Array, page: number): void {
-    if (this.length++ % pagesPerPart === 0) this.#parts.push(new LevelPart());
+    if (this.length++ % nodesPerPart === 0) this.#parts.push(new LevelPart());
     this.#parts.at(-1)?.add(key, page);
   }
 
