@@ -2,8 +2,8 @@
  * One member of a test cluster. It runs a real member's `Node` and API services, in a simulated process (`Host`) with
  * disks in memory. `start` builds the node and the services from the disks, and `kill` discards all but the disks.
  *
- * Each callback on the timeline is a step of the `Driver` (driver.ts), which then lets promises settle. A step that has
- * settled none calls `markQuiet`, so that the driver can skip that slow part.
+ * The timeline is the queue of callbacks in virtual time. Each is a step of the `Driver` (driver.ts), which then lets
+ * promises settle. A step that has settled none calls `markQuiet`, so that the driver can skip that slow part.
  */
 
 import { Prng } from '../base/prng.ts';
@@ -199,7 +199,7 @@ export class TestMember implements Acceptor {
     this.host.stop();
   }
 
-  /** Passes an input to the node, unless the member has restarted since `boot`. */
+  /** Passes an input to the node, unless the member has restarted since `boot`. A paused host holds it back. */
   enqueue(boot: number, input: Input): void {
     this.host.receive(() => {
       if (this.boot === boot) this.node?.enqueue(input);
@@ -250,7 +250,7 @@ export class TestMember implements Acceptor {
     return call;
   }
 
-  /** Publishes the member's name and address, and retries until that succeeds. */
+  /** Writes the member's name and address to the cluster's list of members, and retries until that succeeds. */
   async #publish(member: LocalMember, boot: number): Promise<void> {
     const { name, endpoint, memberId } = this.plan;
     const clientUrls = [`http://${endpoint}`];

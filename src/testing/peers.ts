@@ -24,7 +24,7 @@ const immediateMs = 1;
 interface Pair {
   readonly a: TestMember;
   readonly b: TestMember;
-  up: boolean;
+  isConnected: boolean;
   /** Number of the connection; messages of older ones are dropped. */
   connectionNumber: number;
   /** When messages stopped getting through; undefined while they do. */
@@ -46,7 +46,7 @@ export class Peers {
 
   add(member: TestMember): void {
     for (const other of this.#members.values()) {
-      this.#pairs.push({ a: other, b: member, up: false, connectionNumber: 0 });
+      this.#pairs.push({ a: other, b: member, isConnected: false, connectionNumber: 0 });
     }
     this.#members.set(member.id, member);
   }
@@ -54,11 +54,12 @@ export class Peers {
   send(from: TestMember, to: MemberId, message: PeerMessage): void {
     const target = this.#members.get(to);
     const pair = this.#pairs.find(({ a, b }) => (a === from && b === target) || (b === from && a === target));
-    if (pair === undefined || target === undefined || !pair.up) return;
+    if (pair === undefined || target === undefined || !pair.isConnected) return;
     const { connectionNumber } = pair;
     const { boot } = target;
     this.#network.link(from.host, target.host).transmit(() => {
-      if (pair.up && pair.connectionNumber === connectionNumber) target.enqueue(boot, { type: 'message', message });
+      if (pair.isConnected && pair.connectionNumber === connectionNumber)
+        target.enqueue(boot, { type: 'message', message });
     });
   }
 
@@ -81,6 +82,7 @@ export class Peers {
       const sinceMs = this.#timeline.nowMs;
       pair.silentSinceMs = sinceMs;
       this.#timeline.after(defaultTimings.idleTimeoutMs, () => {
+        // If the time differs, this silence has ended, even if another has begun since.
         if (pair.silentSinceMs === sinceMs) this.#disconnect(pair, immediateMs);
       });
     }
@@ -106,6 +108,7 @@ export class Peers {
     // Taking a snapshot scans the whole backend, so skip it if the transfer cannot succeed.
     const snapshot = isReachable() ? from.disks.snapshot() : undefined;
     this.#timeline.after(this.#prng.between(snapshotMsMin, snapshotMsMax), () => {
+      // A member cannot stage a snapshot while an earlier one is still staged.
       const ok = snapshot !== undefined && isReachable() && target.disks.canStage;
       if (ok) {
         target.disks.stage(snapshot);
@@ -121,11 +124,11 @@ export class Peers {
   }
 
   #connect(pair: Pair): void {
-    if (pair.up) return;
+    if (pair.isConnected) return;
     const delayMs = defaultTimings.backoffMsMin + this.#prng.unit() * defaultTimings.backoffMsMin;
     this.#timeline.after(delayMs, () => {
-      if (!pair.up && pair.a.up && pair.b.up && !this.#isSilent(pair)) {
-        pair.up = true;
+      if (!pair.isConnected && pair.a.up && pair.b.up && !this.#isSilent(pair)) {
+        pair.isConnected = true;
         pair.connectionNumber++;
         pair.silentSinceMs = undefined;
       }
@@ -134,8 +137,8 @@ export class Peers {
 
   /** Breaks the connection now. The members notice after `detectionMs`. */
   #disconnect(pair: Pair, detectionMs: number): void {
-    if (!pair.up) return;
-    pair.up = false;
+    if (!pair.isConnected) return;
+    pair.isConnected = false;
     const { a, b, connectionNumber } = pair;
     const boots = [a.boot, b.boot] as const;
     this.#timeline.after(detectionMs, () => {

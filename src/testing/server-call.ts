@@ -163,6 +163,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     if (this.#finished || method === undefined) return;
     if (method.kind !== 'bidi') {
       const request = this.#unread.shift();
+      // The method takes one request, so any further one is dropped.
       if (this.#started) return;
       if (request !== undefined) this.#invoke(method, request);
       else if (this.#halfClosed) this.#sendStatus(codes.Internal, 'no request was sent');
@@ -229,7 +230,8 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   #sendStatus(code: number, details: string): void {
     if (this.#finished) return;
     this.#finish();
-    const failure = code === codes.OK ? undefined : new CallFailure(code, details, true);
+    const wasSent = true;
+    const failure = code === codes.OK ? undefined : new CallFailure(code, details, wasSent);
     this.#connection.send(() => this.#caller.onEnd(failure));
   }
 

@@ -318,6 +318,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
+// These methods check their arguments against the usages at run time, so a new option must be added here too.
 checkMethods(TestCluster, ['await TestCluster.start({ members, seed, drifts, look }?)']);
 checkMethods(TestCluster.prototype, [
   `cluster.client({ ${clientOptions} }?)`,

@@ -102,6 +102,7 @@ function parseInvocation(argv: readonly string[], style: Style): Invocation | st
   if (wantsHelp) return commandHelp(command, style);
   const { flags, args, argsAfterDashes } = parseCommandLine(argv, [...(command.flags ?? []), ...allGlobalFlags]);
   const commandArgs = args.slice(match.wordCount);
+  // `argsAfterDashes` counts the words after `--`. The command's name may be among them, and is not an argument.
   return { command, flags, args: commandArgs, argsAfterDashes: Math.min(commandArgs.length, argsAfterDashes) };
 }
 

@@ -1,7 +1,14 @@
 /**
- * Implements the queries of `diagnosis/explain.ts` over gRPC, for `leasectl why`. It asks each member for its records
- * of a lease, and replays the history of a lock's keys with a watch. Without a leader, it reads one member's own copy
- * of the present keys instead. The diagnosis sees keys without the namespace, which is added and removed here.
+ * Implements the queries of `diagnosis/explain.ts` over gRPC, for `leasectl why`. There are two main ones:
+ * - `fetchReports` asks each member for its records of a lease.
+ * - `replay` gives the puts and deletions of a lock's keys to a `HolderTracker`, which derives from them who held the
+ *   lock and who waited. It returns functions with which the diagnosis then reads values and times.
+ *
+ * The history comes from a watch. If the cluster is at revision 900 and was compacted at 500, the tracker gets the keys
+ * that existed at 500, and then the events from 501 to at least 900. Without a leader, it gets only the present keys,
+ * from one member's own copy (`isLocal`).
+ *
+ * The diagnosis sees keys without the namespace, which is added and removed here.
  */
 
 import type { Suggestion } from '../../base/shell.ts';
@@ -33,6 +40,8 @@ interface KeyRange {
 }
 
 const progressIntervalMs = 50;
+/** As the revision of a read, 0 means the present one. */
+const present = 0n;
 const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND };
 
 export async function openWhySources(context: Context, namespace: string): Promise<Sources<WireReport>> {
@@ -47,8 +56,8 @@ class WhySources implements Sources<WireReport> {
   readonly #namespace: string;
   /** Set when a read has found no leader, so that later ones do not wait for one again. */
   #isLocal = false;
-  /** The name that was replayed last, for the advice in an error message. */
-  #name: string | undefined;
+  /** `fetchReports` is given only a lease. If it is denied, its advice names the lock that was replayed before. */
+  #replayedName: string | undefined;
 
   constructor(context: Context, clientContext: ClientContext, members: readonly MemberEndpoint[], namespace: string) {
     this.#context = context;
@@ -70,16 +79,19 @@ class WhySources implements Sources<WireReport> {
   }
 
   async replay(name: string, tracker: HolderTracker): Promise<Replayed> {
-    this.#name = name;
-    // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+    this.#replayedName = name;
+    // The range covers the key itself and its lock queue, because `0` is the character after `/`. It also covers keys
+    // such as `NAME-x`, which the tracker ignores.
     const range = { key: toBytes(this.#namespace + name), rangeEnd: toBytes(`${this.#namespace}${name}0`) };
-    const current = await this.#readRevision(range);
+    const confirmedRevision = await this.#readRevision(range);
+    const hasLeader = confirmedRevision !== undefined;
+    let replayedRevision = present;
     // The client opens a watch only on a member that has a leader, so the local copy has no history.
-    const revision =
-      current === undefined ? await this.#addExisting(range, 0n, tracker) : await this.#watch(range, current, tracker);
+    if (hasLeader) replayedRevision = await this.#watch(range, confirmedRevision, tracker);
+    else await this.#addExisting(range, present, tracker);
     return {
       isLocal: this.#isLocal,
-      readValue: (key) => this.#readValue(key, this.#isLocal ? 0n : revision),
+      readValue: (key) => this.#readValue(key, this.#isLocal ? present : replayedRevision),
       readHoldTimes: (holders) => this.#readHoldTimes(holders),
       readCommitTimes: async (revisions) => (await this.#callHoldTimes({ revisions }))?.commitTimes ?? [],
     };
@@ -90,12 +102,12 @@ class WhySources implements Sources<WireReport> {
     try {
       // `life` describes the lease if it exists, and `end` how it last ended. Each names a key.
       const { life, end, ...rest } = await this.#context.readFrom(endpoint, 'explain', { id: lease });
-      const response = { ...rest, life: life && this.#localize(life), end: end && this.#localize(end) };
+      const response = { ...rest, life: life && this.#stripNamespace(life), end: end && this.#stripNamespace(end) };
       return { ...member, response, receivedAtMs: this.nowMs() };
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code === 'permission_denied') {
-        const command = this.suggest('locks', { name: this.#name });
+        const command = this.suggest('locks', { name: this.#replayedName });
         const remedy = `${escapeControls(command)} shows a lock's holder without its lease`;
         throw generalError(`${formatError(error)}; the lease has a key that the user may not read. ${remedy}`);
       }
@@ -105,12 +117,12 @@ class WhySources implements Sources<WireReport> {
   }
 
   /** Removes the namespace from a key that has it. */
-  #localize<T extends { readonly key: Uint8Array }>(item: T): T {
+  #stripNamespace<T extends { readonly key: Uint8Array }>(item: T): T {
     const namespace = toBytes(this.#namespace);
     return hasPrefix(item.key, namespace) ? { ...item, key: withoutNamespace(item.key, namespace) } : item;
   }
 
-  /** Returns the cluster's current revision, or undefined if no leader confirms it. */
+  /** Returns the cluster's current revision, or undefined if no leader confirms it, which also sets `#isLocal`. */
   async #readRevision(range: KeyRange): Promise<bigint | undefined> {
     if (this.#isLocal) return undefined;
     try {
@@ -152,18 +164,22 @@ class WhySources implements Sources<WireReport> {
     }
   }
 
-  /** Adds the keys that existed at the revision, or now if it is 0. Returns the member's current revision. */
-  async #addExisting(range: KeyRange, revision: bigint, tracker: HolderTracker): Promise<bigint> {
+  /** Gives the tracker the keys that existed at the revision. */
+  async #addExisting(range: KeyRange, revision: bigint, tracker: HolderTracker): Promise<void> {
     const response = await this.#read(range, revision);
-    for (const kv of response.kvs) tracker.addExisting(this.#localize(kv));
-    return getHeader(response).revision;
+    for (const kv of response.kvs) tracker.addExisting(this.#stripNamespace(kv));
   }
 
-  /** Replays the events from the last compaction to at least `revisionMin`, and returns the revision reached. */
+  /**
+   * Replays the events from the last compaction to at least `revisionMin`, and returns the revision reached. The first
+   * watch starts at revision 1. If that is compacted, the member cancels the watch and names the compaction revision,
+   * from which the next watch continues.
+   */
   async #watch(range: KeyRange, revisionMin: bigint, tracker: HolderTracker): Promise<bigint> {
     const streams = new WatchStreamPool(this.#clientContext);
     // A member responds to a progress request only after it has sent all pending events, so that response marks the end
-    // of the history.
+    // of its history. The request is repeated, because it reaches only a stream that is open, and because the member
+    // may not have applied `revisionMin` yet.
     const requestProgress = (): Timer =>
       this.#clientContext.clock.after(progressIntervalMs, () => {
         streams.requestProgress();
@@ -171,18 +187,23 @@ class WhySources implements Sources<WireReport> {
       });
     let progressTimer = requestProgress();
     try {
-      for (let startRevision = 1n; ;) {
+      let startRevision = 1n;
+      for (;;) {
         const watcher = new RawWatcher(streams, { ...range, startRevision });
         let compactRevision = 0n;
         try {
           for await (const response of watcher.responses()) {
-            for (const event of response.events) tracker.apply({ ...event, kv: event.kv && this.#localize(event.kv) });
-            if (isProgress(response) && getHeader(response).revision >= revisionMin) {
-              return getHeader(response).revision;
+            for (const event of response.events) {
+              tracker.apply({ ...event, kv: event.kv && this.#stripNamespace(event.kv) });
             }
-            if (!response.canceled) continue;
-            compactRevision = response.compactRevision;
-            if (compactRevision === 0n) throw generalError(response.cancelReason);
+            const isAtEnd = isProgress(response) && getHeader(response).revision >= revisionMin;
+            if (isAtEnd) return getHeader(response).revision;
+            // A cancellation is the last response, so the inner loop ends after it.
+            if (response.canceled) {
+              compactRevision = response.compactRevision;
+              const isCompacted = compactRevision !== 0n;
+              if (!isCompacted) throw generalError(response.cancelReason);
+            }
           }
         } finally {
           watcher.close();

@@ -120,9 +120,10 @@ export function endRun({ fullName, lock }: Job): Action | undefined {
 export function runJob(job: Job): Action | undefined {
   if (job.schedule?.attempts === undefined) return undefined;
   const missed = job.status === 'missed' ? new Date(job.schedule.missed?.toMs ?? 0).toISOString() : undefined;
-  // `job.failed` is the name of an occurrence, which need not be a time. An undefined `at` requests the latest time.
-  const at = job.status === 'failed' && parseTimeMs(job.failed ?? '') !== undefined ? job.failed : missed;
-  const repeatsFailure = at !== missed;
+  // `job.failed` is the name of an occurrence, which need not be a time.
+  const repeatsFailure = job.status === 'failed' && parseTimeMs(job.failed ?? '') !== undefined;
+  // An undefined `at` requests the latest time.
+  const at = repeatsFailure ? job.failed : missed;
   const time =
     at === undefined
       ? 'its latest time'
@@ -197,6 +198,7 @@ export function describeRefusal(error: unknown): string {
     /^etcdserver: no leader$/,
     'the cluster has no leader; try again once it has',
   );
+  // The library's advice to use `force` (`forceAdvice` in client/once/control.ts) here means an option of the dialog.
   const text = capitalize(withLocalOccurrence(cause)).replace(/use force$/, 'select the option above');
   const isInDoubt = error instanceof LeaseError && error.code === 'unavailable' && error.mayHaveApplied;
   return `${text}.${isInDoubt ? ' It is not known whether the action has taken effect.' : ''}`;

@@ -124,8 +124,8 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   const response = await fetch(url, options).catch((error: Error) => {
     if (!isBehindCommand()) throw new ApiError(0, 'the member is not responding');
     // `leasectl console` runs on this machine. If a request fails other than by a timeout, that command has ended.
-    const hasEnded = error.name !== 'TimeoutError';
-    throw new ApiError(0, hasEnded ? commandEndedText : 'no member responds');
+    const hasCommandEnded = error.name !== 'TimeoutError';
+    throw new ApiError(0, hasCommandEnded ? commandEndedText : 'no member responds');
   });
   if (response.ok) return response;
   const { message } = (await response.json().catch(() => ({}))) as { readonly message?: string };
@@ -134,7 +134,8 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   if (response.status === 502 || (message === undefined && response.status > 502)) {
     throw new ApiError(0, message ?? 'the member is not responding');
   }
-  // `leasectl console` was started again on the same port, and refuses the secret in this page's address.
+  // The address of a page of `leasectl console` contains a secret of that process. If the command was started again on
+  // the same port, it refuses the old secret.
   if (response.status === 403 && message === undefined && isBehindCommand()) throw new ApiError(0, commandEndedText);
   throw new ApiError(response.status, message ?? response.statusText);
 }
@@ -154,7 +155,7 @@ export async function callWrite<T>(path: string, request: object, act: JobAct | 
 }
 
 /**
- * The flags with which leasectl reaches this cluster as the page's user. `client.json` stands for the user's file.
+ * The flags with which leasectl reaches this cluster as the page's user. `client.json` is a placeholder for their file.
  */
 export function connectionFlags(): readonly string[] {
   const isSecure = location.protocol === 'https:';

@@ -8,6 +8,8 @@
  * If the member does not respond or has no quorum, the page moves to another one (`failover.ts`). It returns to its own
  * member, which is the one that served the page, once that is ready. `currentOrigin()` is empty while the page uses its
  * own member. A member is checked with `readyz` (it can serve requests) or `livez` (it is running).
+ *
+ * If `leasectl console` serves the page (`isBehindCommand()`), that command selects the member instead.
  */
 import { withdrawnText } from '../../client/errors.ts';
 import {
@@ -63,14 +65,23 @@ interface State {
   /** Says which member the page uses, and why. */
   banner: { readonly text: string; readonly links?: readonly MemberLink[] } | undefined;
   /**
-   * Why the sign-in form is shown, if it is. It is `required` after a poll that lacked a user, or after signing out,
-   * until a poll succeeds. It is `wanted` if a certificate identifies the user, who has asked to use a password
-   * instead. Polls succeed then too, so their status is ignored until the user signs in or closes the form.
+   * Why the sign-in form is shown, if it is. It is `wanted` if a certificate identifies the user, who has asked to use
+   * a password instead. Polls succeed then too, so their status is ignored for as long as the form is `wanted`.
+   *
+   *   from       to         when
+   *   none       required   a poll is refused for lack of a user, or the user signs out
+   *   required   none       a poll succeeds
+   *   none       wanted     the user opens the form
+   *   wanted     none       the user closes the form
+   *   wanted     required   the password is accepted, so that the next successful poll closes the form
    */
   form: 'none' | 'required' | 'wanted';
   signInError: string;
   isPaused: boolean;
-  /** A counter that rises when the user or their permissions change. The views then discard all that they have read. */
+  /**
+   * A counter that rises when the user or their permissions change. The views then discard all that they have read. It
+   * has nothing to do with the session of a lock.
+   */
   session: number;
   /** A counter that rises when the views should read their data again at once. */
   version: number;
@@ -91,6 +102,7 @@ const state: State = {
 export const connection: Readonly<State> = state;
 export const rateHistory = new RateHistory();
 
+/** Consecutive polls that found no leader. The first few count as an election, and only more as an outage. */
 let leaderlessPolls = 0;
 /** The name of the member that served the page, and the other members that have an HTTP URL. */
 let ownName = 'This member';
@@ -99,6 +111,7 @@ let ownMemberId: string | undefined;
 /** Why the page last left the member that served it. */
 let failoverReason = '';
 
+/** Also redraws the page. Code that writes to `state` directly leaves that to a later `update`. */
 function update(change: Partial<State>): void {
   Object.assign(state, change);
   redraw();
@@ -114,21 +127,24 @@ export async function pollForever(): Promise<never> {
 async function poll(): Promise<void> {
   // A response that arrives after a change of user must not be shown to the next one.
   const { session } = state;
+  // The page's own member may take seconds to fail its check, so the poll does not wait for that.
   void failBack();
   try {
     const status = await fetchStatus({ history: state.polledAtMs === 0 });
     if (session !== state.session) return;
     recordMembers(status);
-    if (state.form === 'wanted') return await awaitSignIn();
+    if (state.form === 'wanted') return await prepareSignIn();
     leaderlessPolls = findLeader(status) === undefined ? leaderlessPolls + 1 : 0;
-    const [notice, polledOrigin] = [assessCluster(status, leaderlessPolls), currentOrigin()];
+    const notice = assessCluster(status, leaderlessPolls);
+    const originBefore = currentOrigin();
     // A member that sees no quorum may only be cut off from a working majority. If another member is ready, the page
     // moves there, and discards this status.
-    if (notice?.severity === 'outage') await leaveMember('has no quorum', 'readyz');
-    if (currentOrigin() === polledOrigin && session === state.session) recordStatus(status, notice);
+    if (notice?.severity === 'outage') await selectMember('has no quorum', 'readyz');
+    const hasMoved = currentOrigin() !== originBefore;
+    if (!hasMoved && session === state.session) recordStatus(status, notice);
   } catch (error) {
     if (session !== state.session) return;
-    await (error instanceof ApiError && error.needsSignIn ? awaitSignIn() : recordFailure(error));
+    await (error instanceof ApiError && error.needsSignIn ? prepareSignIn() : recordFailure(error));
   }
 }
 
@@ -142,6 +158,16 @@ function recordStatus(status: ClusterStatus, notice: Notice | undefined): void {
   update({ status, polledAtMs: Date.now(), isConnected: true, notice, banner, form: 'none', signInError: '' });
 }
 
+/**
+ * Shows why a poll has failed:
+ *
+ *   failure                                  banner                  notice
+ *   the user's file is withdrawn             none                    `withdrawn`
+ *   the user is refused for another reason   the reason              none
+ *   no response through `leasectl console`   none                    the command has ended, or the page is disconnected
+ *   the member returns another error         the error, with links   none
+ *   the member does not respond              says so, with links     disconnected, unless a member passes a check
+ */
 async function recordFailure(error: unknown): Promise<void> {
   if (error instanceof ApiError && error.status === 403) {
     // Every member refuses this user, so the page offers no other.
@@ -158,22 +184,24 @@ async function recordFailure(error: unknown): Promise<void> {
   update({ isConnected: false, banner: { text: `${ownName} ${problem}.`, links: isBehindCommand() ? [] : others } });
   if (!isUnreachable) return update({ notice: undefined });
   // Without a quorum no member is ready, but a survivor can still report on the cluster.
-  for (const check of ['readyz', 'livez'] as const) if (await leaveMember('is not responding', check)) return;
+  for (const check of ['readyz', 'livez'] as const) if (await selectMember('is not responding', check)) return;
   update({ notice: describeDisconnection() });
 }
 
 /** Shows the form, and finds a member that can check a password. It uses only requests that need no user. */
-async function awaitSignIn(): Promise<void> {
+async function prepareSignIn(): Promise<void> {
   if (isSignedIn()) state.signInError = 'You are signed out: the token is no longer valid.';
-  if (isSignedIn() || state.form === 'none') showForm('required');
+  // A form that is already shown stays as it is. Otherwise every poll would start a new session, and end `wanted`.
+  if (isSignedIn() || state.form === 'none') signOutAndSetForm('required');
   if (currentOrigin() === '') await fetchMembers().then(recordMembers, () => {});
-  const isReady = (await passes('readyz')) || (await leaveMember('is not ready', 'readyz'));
+  const isReady = (await passes('readyz')) || (await selectMember('is not ready', 'readyz'));
+  // The user may have signed in or closed the form during these requests.
   if (state.form === 'none') return;
   if (isReady && state.signInError === noQuorumText) state.signInError = '';
   update({ notice: isReady ? undefined : noneReady, banner: describeFailover('Signing in at') });
 }
 
-function showForm(form: State['form']): void {
+function signOutAndSetForm(form: State['form']): void {
   signOut();
   forgetUser();
   update({ form });
@@ -197,20 +225,20 @@ export async function submitPassword(name: string, password: string): Promise<vo
     return update({ signInError: isWrong ? 'The name or the password is wrong.' : formatError(error) });
   }
   // A poll that began before the sign-in has no token, and its refusal would sign the user out. A new session makes
-  // `poll` ignore it. The form changes from `wanted` to `required`, so that the next successful poll closes it.
+  // `poll` ignore it.
   update({ session: state.session + 1, form: 'required' });
   await poll();
 }
 
 /** Signs the user out. The page's address may name their locks, so it is cleared too. */
 export function leave(): void {
-  showForm('required');
+  signOutAndSetForm('required');
   changeRoute({ view: '', namespace: '', name: '', filter: '', page: '' });
 }
 
 export function toggleForm(): void {
   state.signInError = '';
-  showForm(state.form === 'wanted' ? 'none' : 'wanted');
+  signOutAndSetForm(state.form === 'wanted' ? 'none' : 'wanted');
 }
 
 export function togglePause(): void {
@@ -235,7 +263,7 @@ function recordMembers({ header, members }: ClusterStatus): void {
 }
 
 /** Moves to the first member that passes the check, which may be the same one, and returns whether any did. */
-async function leaveMember(reason: string, check: Check): Promise<boolean> {
+async function selectMember(reason: string, check: Check): Promise<boolean> {
   if (currentOrigin() === '') failoverReason = reason;
   return await failOver(
     others.map(({ url }) => url),

@@ -22,6 +22,7 @@ export interface Sentence {
    * `windowMs`.
    */
   readonly topic: string;
+  /** What the line says about its topic, such as that a problem has begun or has ended. */
   readonly state?: string;
   readonly windowMs: number;
   /** `sources` are the names of the members that logged it. */
@@ -86,12 +87,16 @@ export function toSentence(line: Line): Sentence | undefined {
   if (/\/(HoldTimes|Look)$/.test(String(line.fields['response type']))) return undefined;
   // A member that stops or starts is followed by an election, by reports about its links, and by its catching up. These
   // get a common origin, so that they are shown as one group.
-  const ofMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
-  if (ofMembers !== undefined) return slowMessages.test(line.message) ? ofMembers : { ...ofMembers, origin: 'members' };
+  const aboutMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
+  if (aboutMembers !== undefined)
+    return slowMessages.test(line.message) ? aboutMembers : { ...aboutMembers, origin: 'members' };
   return describeChange(line) ?? describeAudit(line) ?? quote(line);
 }
 
-/** An audit line begins with the user and the address. Its other fields, but for a counter, say what was acted on. */
+/**
+ * An audit line (server/api/audit/log.ts) begins with the user and the address. Its other fields, but for a counter,
+ * say what was acted on.
+ */
 function describeAudit({ message, fields, source, member }: Line): Sentence | undefined {
   if (Object.keys(fields).slice(0, 2).join() !== 'user,address') return undefined;
   const { user, address, omittedBefore: _, ...object } = fields;
@@ -133,6 +138,7 @@ function describeProblem({ message, fields: { problem }, member }: Line): Senten
   if (texts === undefined) return undefined;
   const [[begun, ended, isLink], name] = [texts, member('member')];
   const state = message.endsWith('is resolved') ? ended : begun;
+  // Such a message has the form "problem; remedy".
   const remedy = message.split('; ')[1];
   return {
     topic: `${problem} ${name}`,

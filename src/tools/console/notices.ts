@@ -135,7 +135,10 @@ const healthTexts = {
   'free space': ['A member is short of space', 'It sends its clients to the other members.'],
 } as const;
 
-/** Omits a member that is down, which has a notice of its own, and a pause of a process, which is already over. */
+/**
+ * Omits a member that is down, which has a notice of its own, and a pause of a process, which is already over. While
+ * there is no leader, it returns nothing.
+ */
 function healthNotices(status: ClusterStatus): readonly Notice[] {
   const isUp = (id: string): boolean => status.members.some((each) => each.id === id && each.report !== undefined);
   const problems = findLeader(status) === undefined ? [] : findProblems(status).filter(({ member }) => isUp(member));

@@ -7,7 +7,11 @@
  * 2. Read the values of the keys that belong to a lock, job or group, unless the previous survey has them unchanged.
  * 3. Assemble the locks, jobs and groups from these keys.
  *
- * With `isLocal`, the cluster has no quorum, and the reads use one member's own copy.
+ * Step 2 reads each *span* of adjacent keys with one range request. If it needs the values of `a`, `b` and `d`, but not
+ * that of `c`, the spans are `a b` and `d`. A transaction reads a *batch* of spans.
+ *
+ * With `isLocal`, the cluster has no quorum, and the reads use one member's own copy. A view of one lock uses the same
+ * steps (`readLock`), and adds the times and TTLs of the holders that it shows (`readHolders`).
  */
 import { addHeld, type HeldTime } from '../../client/listing/held.ts';
 import { listJobs } from '../../client/listing/job-scan.ts';
@@ -30,7 +34,7 @@ import { holdTimesReader } from './why.ts';
 export const namesMax = 50_000;
 const namesPerRequest = 5_000;
 const valuesPerRequest = 500;
-/** The default of `--max-txn-ops` is 128. */
+/** A member rejects a transaction with more ranges than `--max-txn-ops`, which is 128 by default. */
 const rangesPerRequest = 64;
 /** The time of the oldest holder is read for this many of the locks with waiters. */
 const timedLocksMax = 200;
@@ -93,11 +97,15 @@ interface Entry extends StoredKey {
   value: Uint8Array;
 }
 
+/** Adjacent keys whose values are needed. It is never empty. */
+type Span = readonly Entry[];
+
 interface JsonTxn {
   readonly header: { readonly revision: string };
   readonly responses: readonly {
     readonly response_range: { readonly kvs?: readonly JsonKey[]; readonly more?: boolean };
   }[];
+  /** The Unix times of the member and of its peers, whose median is the cluster's time. `with_clocks` asks for them. */
   readonly clocks_ms?: readonly string[];
 }
 
@@ -105,12 +113,13 @@ interface JsonTxn {
 export async function takeSurvey(prefix: string, isLocal: boolean, previous: Survey | undefined): Promise<Survey> {
   const { entries, revision, nowMs, isComplete } = await readEntries(prefix, isLocal, previous?.entries);
   const all = [...entries.values()];
-  const allQueues = findQueues(
-    all.filter(({ kind }) => kind !== 'partition'),
-    isComplete,
-  );
+  // The locks of partitions are shown as groups. Keys that are not a lock's stay in, because an older key under a
+  // lock's name can block that lock (`blockedBy`).
+  const withoutPartitions = all.filter(({ kind }) => kind !== 'partition');
+  const allQueues = findQueues(withoutPartitions, isComplete);
   const queues = new Map(allQueues.map((queue) => [queue.name, queue]));
   const jobs = findJobs(all, queues, nowMs);
+  // A job's lock is shown with its job, and not among the locks.
   for (const { lock } of jobs) if (lock !== undefined) queues.delete(lock.name);
   const locks = await addTimes([...queues.values()], isLocal);
   // A group that has lost its last instance has no keys. If no recent survey saw it, only the history still shows it.
@@ -133,20 +142,23 @@ async function readEntries(
 ): Promise<Pick<Survey, 'entries'> & Omit<Names, 'pages'>> {
   const { pages, revision, nowMs, isComplete } = await readNames(prefix, isLocal);
   const entries = new Map<string, Entry>();
-  // Adjacent keys whose values are needed form a span, which one range request reads. A span ends with its page,
-  // because the user may lack the permission for the keys between two pages.
-  const spans: Entry[][] = [];
+  const spans: Span[] = [];
   for (const page of pages) {
-    let span: Entry[] = [];
+    // A span ends with its page, because the user may lack the permission for the keys between two pages.
+    let openSpan: Entry[] | undefined;
     for (const json of page) {
       const known = previous?.get(json.key as string);
       const entry = known?.modRevision === BigInt(json.mod_revision ?? 0) ? known : toEntry(json);
       entries.set(json.key as string, entry);
       const needsValue = entry !== known && entry.kind !== 'other';
-      if (needsValue && span.length === 0) spans.push(span);
-      if (needsValue) span.push(entry);
-      const endsSpan = needsValue ? span.length >= valuesPerRequest : span.length > 0;
-      if (endsSpan) span = [];
+      if (!needsValue) {
+        openSpan = undefined;
+      } else if (openSpan !== undefined && openSpan.length < valuesPerRequest) {
+        openSpan.push(entry);
+      } else {
+        openSpan = [entry];
+        spans.push(openSpan);
+      }
     }
   }
   await readValues(spans, entries, revision, isLocal);
@@ -164,7 +176,9 @@ async function readNames(prefix: string, serializable: boolean): Promise<Names> 
   let [count, revision, nowMs] = [0, '0', Date.now()];
   const ranges = (prefix === '' ? currentScope().readable : undefined) ?? [prefixRange(prefix)];
   for (const { key, rangeEnd } of ranges) {
-    for (let [from, hasMore] = [key, true]; hasMore;) {
+    let from = key;
+    let hasMore = true;
+    while (hasMore) {
       if (count >= namesMax) return { pages, revision, nowMs, isComplete: false };
       const range = { key: encodeBase64(from), range_end: encodeBase64(rangeEnd), limit: namesPerRequest };
       const { header, responses, clocks_ms = [] } = await read([{ ...range, keys_only: true, revision, serializable }]);
@@ -172,39 +186,47 @@ async function readNames(prefix: string, serializable: boolean): Promise<Names> 
       if (revision === '0') [revision, nowMs] = [header.revision, clusterTimeMs(clocks_ms.map(Number), Date.now())];
       pages.push(kvs);
       count += kvs.length;
-      [from, hasMore] = [successor(decodeBase64(kvs.at(-1)?.key)), more];
+      from = successor(decodeBase64(kvs.at(-1)?.key));
+      hasMore = more;
     }
   }
   return { pages, revision, nowMs, isComplete: true };
 }
 
-/**
- * Fills in the values of `entries`. One transaction reads several spans, until it has about `valuesPerRequest` keys.
- */
+/** Fills in the values of `entries`. */
 async function readValues(
-  spans: readonly (readonly Entry[])[],
+  spans: readonly Span[],
   entries: ReadonlyMap<string, Entry>,
   revision: string,
   serializable: boolean,
 ): Promise<void> {
-  for (let index = 0; index < spans.length;) {
-    const ranges: object[] = [];
-    for (let count = 0; index < spans.length && count < valuesPerRequest && ranges.length < rangesPerRequest;) {
-      const span = spans[index++] as readonly Entry[];
+  for (const batch of toBatches(spans)) {
+    const ranges = batch.map((span) => {
       const [first, last] = [span[0], span.at(-1)] as [Entry, Entry];
-      ranges.push({
-        key: encodeBase64(first.key),
-        range_end: encodeBase64(successor(last.key)),
-        revision,
-        serializable,
-      });
-      count += span.length;
-    }
+      return { key: encodeBase64(first.key), range_end: encodeBase64(successor(last.key)), revision, serializable };
+    });
     for (const { key = '', value } of (await read(ranges)).responses.flatMap((each) => each.response_range.kvs ?? [])) {
       const entry = entries.get(key);
       if (entry !== undefined) entry.value = decodeBase64(value);
     }
   }
+}
+
+/** A batch takes spans until it has at least `valuesPerRequest` keys, or `rangesPerRequest` spans. */
+function toBatches(spans: readonly Span[]): readonly (readonly Span[])[] {
+  const batches: Span[][] = [];
+  let keysInBatch = 0;
+  for (const span of spans) {
+    const batch = batches.at(-1);
+    if (batch !== undefined && keysInBatch < valuesPerRequest && batch.length < rangesPerRequest) {
+      batch.push(span);
+      keysInBatch += span.length;
+    } else {
+      batches.push([span]);
+      keysInBatch = span.length;
+    }
+  }
+  return batches;
 }
 
 function read(ranges: readonly object[]): Promise<JsonTxn> {
@@ -221,26 +243,30 @@ function toEntry(json: JsonKey): Entry {
   const text = decodeUtf8(stored.key);
   if (parsePartitionKey(text) !== undefined) return { ...stored, text, kind: 'partition' };
   if (parseJobKey(text) !== undefined) return { ...stored, text, kind: 'job' };
-  const isLock = parseLockKey(text, stored.lease, stored.modRevision > stored.createRevision) !== undefined;
+  // A lock's key is named after its lease. One that was put again stays in its queue even if it has another lease now.
+  const isRewritten = stored.modRevision > stored.createRevision;
+  const isLock = parseLockKey(text, stored.lease, isRewritten) !== undefined;
   return { ...stored, text, kind: isLock ? 'lock' : 'other' };
 }
 
 /** Unless the survey is complete, the last locks may lack keys, and are left out. */
 function findQueues(entries: readonly Entry[], isComplete: boolean): readonly LockQueue[] {
-  const builder = new QueueBuilder(0);
+  const commonPrefixLength = 0;
+  const builder = new QueueBuilder(commonPrefixLength);
   const queues = entries.flatMap((entry) => builder.add(entry));
   return [...queues, ...(isComplete ? builder.finish() : [])];
 }
 
 function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQueue>, nowMs: number): readonly Job[] {
-  // A job's record is decoded with the tokens of its lock, so `listJobs` needs the keys of locks too.
+  // A process that crashes leaves its run recorded as running. `listJobs` reports such a run as lost if its key in the
+  // job's lock is gone, so it needs the keys of locks too.
   const keys = entries.filter(({ kind }) => kind === 'job' || kind === 'lock');
   return listJobs(new Map(keys.map((entry) => [entry.text, entry]))).map((job) => {
     const lock = queues.get(job.namespace + jobLockName(job.name));
     const [last, ...earlier] = job.runs;
     const runningMs = last?.result === 'running' ? nowMs - last.startedAt : 0;
-    const usualMs = earlier.flatMap(({ result, duration = 0 }) => (result === 'succeeded' ? [duration] : []));
-    const isUnusual = usualMs.length > 0 && runningMs > longRunFactor * Math.max(...usualMs);
+    const successesMs = earlier.flatMap(({ result, duration = 0 }) => (result === 'succeeded' ? [duration] : []));
+    const isUnusual = successesMs.length > 0 && runningMs > longRunFactor * Math.max(...successesMs);
     const isRunningLong = runningMs >= longHoldMs && (isUnusual || (lock !== undefined && isContended(lock)));
     return { ...job, fullName: job.namespace + job.name, status: jobStatus(job, nowMs), isRunningLong, lock };
   });
@@ -257,34 +283,34 @@ function findGroups(
   nowMs: number,
   isComplete: boolean,
 ): readonly Group[] {
-  const before = new Map(previous?.groups.map((group) => [group.fullName, group]));
+  const lastKnown = new Map<string, Omit<Group, 'stillUnowned'>>(
+    previous?.groups.map((group) => [group.fullName, group]),
+  );
   const present = toPartitionGroups(entries.filter(({ kind }) => kind === 'partition')).map((group) => ({
     ...group,
     fullName: group.namespace + group.name,
     seenAtMs: nowMs,
   }));
-  const names = new Set(present.map(({ fullName }) => fullName));
-  // A group that is known from a departure is treated as if the previous survey had already found it deserted.
+  const presentNames = new Set(present.map(({ fullName }) => fullName));
+  // A group that is known from a departure is treated as if the previous survey had already found it deserted. Its
+  // partitions thus count as `stillUnowned` at once.
   for (const { agoMs, ...group } of departures) {
-    const [fullName, unowned] = [group.namespace + group.name, [...Array(group.count).keys()]];
-    if (names.has(fullName)) continue;
-    before.set(fullName, {
-      ...group,
-      fullName,
-      instances: [],
-      failing: [],
-      unowned,
-      stillUnowned: [],
-      seenAtMs: nowMs - agoMs,
-    });
+    const fullName = group.namespace + group.name;
+    if (presentNames.has(fullName)) continue;
+    lastKnown.set(fullName, { ...group, ...desertedFields(group.count), fullName, seenAtMs: nowMs - agoMs });
   }
-  const deserted = [...before.values()]
-    .filter(({ fullName, seenAtMs }) => isComplete && !names.has(fullName) && nowMs - seenAtMs < desertedMs)
-    .map((group) => ({ ...group, instances: [], failing: [], unowned: [...Array(group.count).keys()] }));
+  // An incomplete survey may have ended before a group's keys, so it cannot tell that the group has none.
+  const deserted = [...lastKnown.values()]
+    .filter(({ fullName, seenAtMs }) => isComplete && !presentNames.has(fullName) && nowMs - seenAtMs < desertedMs)
+    .map((group) => ({ ...group, ...desertedFields(group.count) }));
   return [...present, ...deserted].map((group) => {
-    const wasUnowned = new Set(before.get(group.fullName)?.unowned);
+    const wasUnowned = new Set(lastKnown.get(group.fullName)?.unowned);
     return { ...group, stillUnowned: group.unowned.filter((partition) => wasUnowned.has(partition)) };
   });
+}
+
+function desertedFields(partitionCount: number): Pick<Group, 'instances' | 'failing' | 'unowned'> {
+  return { instances: [], failing: [], unowned: [...Array(partitionCount).keys()] };
 }
 
 /** Whether others wait for the lock. An election does not count, because its other candidates always wait. */

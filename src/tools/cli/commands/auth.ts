@@ -34,6 +34,7 @@ const enable: Command = {
     } catch (error) {
       // As in etcdctl: if the user root lacks the role root, create and grant that role.
       if (!(error instanceof LeaseError) || !error.message.includes('root user does not have root role')) throw error;
+      // The role may exist already. If it is missing because of another error, the grant fails.
       await context.call('roleAdd', { name: 'root' }, 'once').catch(() => {});
       await context.call('userGrantRole', { user: 'root', role: 'root' }, 'once');
       await context.call('authEnable', {}, 'once');
@@ -85,12 +86,15 @@ const userAdd: Command = {
     const { values } = context;
     const argument = requireOneArgument(context, 'user add command requires user name as its argument');
     const noPassword = values.isOn('no-password');
+    const flagPassword = values.text('new-user-password');
+    const colon = argument.indexOf(':');
     // A colon separates name and password only if no flag determines the password.
-    const colon = noPassword || values.text('new-user-password') !== '' ? -1 : argument.indexOf(':');
-    const name = colon < 0 ? argument : argument.slice(0, colon);
+    const hasInlinePassword = colon >= 0 && !noPassword && flagPassword === '';
+    const name = hasInlinePassword ? argument.slice(0, colon) : argument;
     if (name === '') throw badArgs('empty user name is not allowed');
-    let password = colon < 0 ? values.text('new-user-password') : argument.slice(colon + 1);
-    if (!noPassword && colon < 0 && password === '') password = await readNewPassword(context, name);
+    let password = flagPassword;
+    if (hasInlinePassword) password = argument.slice(colon + 1);
+    else if (!noPassword && flagPassword === '') password = await readNewPassword(context, name);
     const request = { name, password: noPassword ? '' : password, options: { noPassword } };
     context.output.confirm(await context.call('userAdd', request, 'once'), `User ${name} created`);
   },

@@ -103,7 +103,7 @@ class Leases {
   readonly #ttlMs: number;
   /**
    * IDs count up from this random one, whose low 17 bits leave room for `leasesMax` leases. Choosing the IDs here lets
-   * a lease be revoked even if its grant got no response.
+   * a lease be revoked even if its grant got no response. With 45 random bits, every ID is a positive int64.
    */
   readonly #firstId = (BigInt(Math.floor(Math.random() * 2 ** 45)) << 17n) + 1n;
   readonly #granted: bigint[] = [];

@@ -64,6 +64,7 @@ const perf: Command = {
     };
     // etcdctl also adds 1 to the rate that it prints.
     const rate = `${Math.floor(report.perSecond) + 1} writes/s`;
+    // The latencies are in ascending order.
     const [slowestS, stddevS] = [report.latenciesS.at(-1) ?? 0, standardDeviation(report.latenciesS)];
     const [slowest, stddev] = [slowestS.toFixed(6), stddevS.toFixed(6)];
     check(report.perSecond / perSecond > 0.9, `Throughput is ${rate}`, `FAIL: Throughput too low: ${rate}`);

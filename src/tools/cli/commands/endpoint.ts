@@ -1,4 +1,4 @@
-/** `leasectl endpoint …`: the state of each endpoint. Queries all in parallel and shows them in order. */
+/** `leasectl endpoint …`: the state of each endpoint. It queries all in parallel. */
 import { LeaseError } from '../../../client/errors.ts';
 import { wireKey } from '../../../client/values.ts';
 import type { CallName } from '../../../client/wire/calls.ts';
@@ -139,6 +139,7 @@ const healthCheck: Command = {
     const results: Health[] = [];
     // Results are in order of arrival, as in etcdctl, so unreachable endpoints come last.
     await Promise.all((await context.endpoints()).map(async (one) => results.push(await checkHealth(context, one))));
+    // The texts are etcdctl's, which speak of a proposal although the check is a read.
     for (const { endpoint, error } of results) {
       if (output.isSimple && error !== '') sink.err(`${endpoint} is unhealthy: failed to commit proposal: ${error}\n`);
     }

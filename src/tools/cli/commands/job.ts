@@ -87,6 +87,7 @@ the pause are not made up. See docs/develop/jobs.md.`,
     const job = await findJob(context, 'job pause');
     await job.control.pause({ for: forMs, why: values.text('why') || undefined }).catch((error: unknown) => {
       if (!hasCode(error, 'invalid_argument')) throw error;
+      // The library's advice on removing the end of a pause names its own option (client/once/control.ts).
       throw generalError(escapeControls(error.message.replace(/for: Infinity$/, '--for=forever')));
     });
     const { pause: stored, runs } = await showJob(job);
@@ -128,13 +129,13 @@ if the job does, or if no instance takes it within 15 s. For a job of "once", wh
     const { values, interrupted: signal } = context;
     const { control, quoted } = await findJob(context, 'job run');
     const options = { at: values.isGiven('at') ? values.text('at') : undefined, force: values.isOn('force'), signal };
-    const { occurrence, duration, ...where } = await control.run(options).catch((error: unknown) => {
+    const { occurrence, duration, ...runner } = await control.run(options).catch((error: unknown) => {
       if (hasCode(error, 'cancelled')) throw generalError('context canceled; a run that has started goes on');
       if (!(error instanceof LeaseError) || error.retryable) throw error;
       const output = error.code === 'job_failed' && error.cause !== undefined ? stderrLines(error.cause as JobRun) : [];
       throw generalError([escapeControls(error.message.replace(/use force$/, 'add --force')), ...output].join('\n'));
     });
-    const details = duration === undefined ? '' : ` on ${formatIdentity(where)}, in ${formatDuration(duration)}`;
+    const details = duration === undefined ? '' : ` on ${formatIdentity(runner)}, in ${formatDuration(duration)}`;
     context.sink.out(`${quoted} succeeded for ${shorten(occurrence)}${details}\n`);
   },
 };

@@ -81,7 +81,10 @@ const get: Command = {
   },
 };
 
-/** Returns undefined if the server lacks the RPC. The last message carries the fields of the whole response. */
+/**
+ * Returns undefined if the server lacks the RPC or sends nothing, and the caller then uses an ordinary range request.
+ * The last message carries the fields of the whole response.
+ */
 async function streamRange(
   client: Client,
   request: RequestOf<'range'>,
@@ -138,6 +141,7 @@ async function reportKeptKeys(context: Context, range: WireRange, revision: bigi
   const { clientContext } = await context.client();
   const request = addNamespace({ ...range, revision }, clientContext.namespace);
   try {
+    // A deletion spares every key that may be a lock's (`possible`), and not only the `certain` ones.
     const { keys } = await findLockKeys(readerOf(clientContext, { signal: context.interrupted }), request, 'possible');
     if (keys.length === 0) return;
     const kept = keys.length === 1 ? '1 key' : `${keys.length} keys`;

@@ -98,7 +98,7 @@ const keepAlive: Command = {
       for await (const renewal of client.keepAlive(id, { signal: context.interrupted })) {
         await printRenewal(context, renewal).catch((error: unknown) => {
           if (!isTransient(error)) throw error;
-          // The lease was renewed. Only the header is missing, so the next renewal is printed instead.
+          // The lease was renewed, and only the request for a header to print has failed. The next renewal is printed.
           recordRetry(client.clientContext, 'the output of renewals', error);
         });
       }
@@ -106,6 +106,7 @@ const keepAlive: Command = {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code !== 'lease_not_found') throw new Exit(exitCodes.badConnection, formatError(error));
       if (isOnce) throw new Exit(exitCodes.badConnection, 'etcdserver: requested lease not found');
+      // Without --once, the end of the lease is the normal end of the command.
     }
     if (context.output.isSimple) context.sink.out(`lease ${hex16(id)} expired or revoked.\n`);
   },

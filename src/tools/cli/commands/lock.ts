@@ -3,6 +3,13 @@
  * which is a lease that the client library keeps alive, and waits in the queue under it. It then holds the lock or
  * leadership until its command ends, the user interrupts, or it is lost. Closing the session revokes the lease, which
  * releases it. `lock/job.ts` runs the command.
+ *
+ * `withSession` opens and closes the session for both commands. For `lock`, `withLock` adds the wait in the queue:
+ *
+ *   flag        `request.waitMs`   if the lock is busy        if the session is lost in the queue
+ *   none        undefined          waits without a limit      fails with etcdctl's "session expired"
+ *   --wait=5s   5000               gives up after 5 s         queues again with a new session, until the 5 s are over
+ *   --no-wait   0                  gives up at once           fails
  */
 import { onAbort } from '../../../client/abort.ts';
 import type { Client, Held, Session } from '../../../client/client.ts';
@@ -100,7 +107,8 @@ async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockReque
   if (outerMode === undefined || waitMs !== undefined) return;
   // The capacity is how many may hold the lock at once. A `kind` that is a number is a semaphore's limit.
   const capacity = kind === 'exclusive' ? 1 : kind === 'shared' ? Number.POSITIVE_INFINITY : kind;
-  // Readers, and holders of the same semaphore, can hold the lock together.
+  // Readers, and holders of the same semaphore, can hold the lock together. The environment shows only the nearest
+  // outer call, so a semaphore that outer calls have filled is not detected.
   if (capacity > 1 && capacity === outerMode.capacity) return;
   // In another cluster or namespace, the same name is another lock. The outer call's key does not exist there.
   if (String((await readKey(context, Buffer.from(key))).kvs[0]?.createRevision) !== token) return;
@@ -109,40 +117,42 @@ async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockReque
   );
 }
 
-/**
- * Runs `body` once under the lock. A waiter that loses its session also loses its place in the queue. Until `--wait`
- * elapses, it then queues again with a new session. Without `--wait`, `remainingMs` is always 0, so it fails.
- */
+/** Runs `body` once under the lock. The table in the header shows how long it waits. */
 async function withLock(
   context: Context,
   request: LockRequest,
   body: (holder: Holder) => Promise<void>,
 ): Promise<void> {
   const endMs = performance.now() + (request.waitMs ?? 0);
+  /** What remains of `--wait`. It is 0 without that flag, and `acquire` ignores it if the wait is unlimited. */
   const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
   const label = context.values.text('label') || undefined;
-  let held: Held | undefined;
-  while (held === undefined) {
-    await withSession(context, { waitMs: remainingMs() }, async (client, session, onAcquired) => {
-      try {
-        const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
-        held = await awaitAcquisition(session, acquisition);
-      } catch (error) {
-        const { lost } = session.lease;
-        // The session is `closed` if the client has closed it, which it does when a waiter cannot read its queue.
-        const hasLostPlace = lost === 'unreachable' || lost === 'expired' || lost === 'closed';
-        // Returning without `held` starts the next iteration, with a new session.
-        if (hasLostPlace && remainingMs() > 0) return;
-        // `waitMs` is 0 with --no-wait, whose error does not name the holder.
-        const hasWaitTimedOut = error instanceof Exit && error.code === exitCodes.lockBusy && Boolean(request.waitMs);
-        if (!hasWaitTimedOut) throw error;
-        throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
-      }
-      onAcquired(held);
-      // In the history, closing the session looks like an ordinary release. So if the lock was lost, `recordLoss` first
-      // writes that to its key, for `leasectl why`.
-      await body({ client, session, held }).finally(() => held?.recordLoss(closeSettings(context, session)));
-    });
+  const attempt: SessionBody<'done' | 'queueAgain'> = async (client, session, onAcquired) => {
+    let held: Held;
+    try {
+      const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
+      held = await awaitAcquisition(session, acquisition);
+    } catch (error) {
+      const { lost } = session.lease;
+      // The session is `closed` if the client has closed it, which it does when a waiter cannot read its queue.
+      const hasLostPlace = lost === 'unreachable' || lost === 'expired' || lost === 'closed';
+      if (hasLostPlace && remainingMs() > 0) return 'queueAgain';
+      const hasGivenUp = error instanceof Exit && error.code === exitCodes.lockBusy;
+      const isNoWait = request.waitMs === 0;
+      if (!hasGivenUp || isNoWait) throw error;
+      throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
+    }
+    onAcquired(held);
+    // In the history, closing the session looks like an ordinary release. So if the lock was lost, `recordLoss` first
+    // writes that to its key, for `leasectl why`.
+    await body({ client, session, held }).finally(() => held.recordLoss(closeSettings(context, session)));
+    return 'done';
+  };
+  for (;;) {
+    // `--wait` keeps trying through an outage, so what remains of it also applies to opening the session.
+    const leftMs = remainingMs();
+    const openTimeoutMs = leftMs > 0 ? Math.max(connectMsMin, leftMs) : undefined;
+    if ((await withSession(context, { openTimeoutMs }, attempt)) === 'done') return;
   }
 }
 
@@ -208,7 +218,7 @@ async function observe(context: Context, name: string): Promise<void> {
     const response = await readLeaderKey(context, key, context.interrupted);
     if (response === undefined) return;
     const { header, kvs } = response;
-    // Shows the leader even if its key is gone or has another value by now.
+    // Shows the leader even if its key is gone or has another value by now. Fields that are then unknown are 0.
     const current = kvs.find((kv) => kv.createRevision === createRevision);
     const kv = { ...(current ?? { modRevision: 0n, version: 0n, lease: 0n }), key, value, createRevision };
     context.output.show(rangeView({ header, kvs: [kv], more: false, count: 0n }));
@@ -236,36 +246,43 @@ async function readLeaderKey(
   }
 }
 
-/**
- * Runs `body` with a session, and closes it afterwards. `body` calls `onAcquired` once it has the lock or leadership. A
- * positive `waitMs` replaces the command timeout for creating the session. With `isCampaign`, the creation is retried
- * for as long as the cluster refuses it, as during an alarm.
- */
-async function withSession(
+interface SessionOptions {
+  /** The timeout for opening the session; by default `--command-timeout`. */
+  readonly openTimeoutMs?: number | undefined;
+  /** Opening is retried for as long as the cluster refuses it, as during an alarm. */
+  readonly isCampaign?: boolean;
+}
+
+/** It calls `onAcquired` once it has the lock or leadership, so that `withSession` can delete that key at the end. */
+type SessionBody<T> = (client: Client, session: Session, onAcquired: (held: Held) => void) => Promise<T>;
+
+/** Opens a session, runs `body`, closes the session, and returns the result of `body`. */
+async function withSession<T>(
   context: Context,
-  { waitMs = 0, isCampaign = false }: { readonly waitMs?: number; readonly isCampaign?: boolean },
-  body: (client: Client, session: Session, onAcquired: (held: Held) => void) => Promise<void>,
-): Promise<void> {
+  { openTimeoutMs, isCampaign = false }: SessionOptions,
+  body: SessionBody<T>,
+): Promise<T> {
   const { values, interrupted } = context;
   const client = await context.client();
+  // From here on there is a session to close, so even SIGHUP, SIGQUIT or a second Ctrl-C must not end the process.
   context.trapStopSignals();
   const seconds = parseSeconds(values.text('ttl'));
-  const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
   const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
-  const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout });
+  const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout: openTimeoutMs });
   const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
   const session = await (isCampaign ? retryOutages(client.clientContext, retrying, open) : open());
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   let acquired: Held | undefined;
   try {
-    await body(client, session, (held) => {
+    return await body(client, session, (held) => {
       acquired = held;
     });
   } finally {
-    // A member that is short of space refuses the revoke, and the key would block the lock for a whole TTL. Such a
-    // member still accepts a deletion, so the key is deleted too if the revoke is slow.
-    const fallback = setTimeout(() => void acquired?.[Symbol.asyncDispose](), slowRevokeMs);
+    // A member that is short of space refuses the revoke, which the client then retries until its timeout. The key
+    // would block the lock for a whole TTL. Such a member still accepts a deletion, so a slow revoke leads to one.
+    const deleteKey = (): void => void acquired?.[Symbol.asyncDispose]();
+    const fallback = setTimeout(deleteKey, slowRevokeMs);
     await session.close(closeSettings(context, session));
     clearTimeout(fallback);
   }

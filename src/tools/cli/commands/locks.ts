@@ -23,7 +23,8 @@ interface Query {
   /** Whether `--held-over` is given. */
   readonly isHeldOver: boolean;
   /**
-   * Whether a holder is to be listed. Undefined if its hold time is unknown, or is a lower bound below `--held-over`.
+   * Whether a holder is to be listed; without `--held-over`, all are. Undefined if that cannot be decided, because its
+   * hold time is unknown or a lower bound below `--held-over`. Such a holder is not listed, but counted in a note.
    */
   readonly selects: (holder: LockHolder) => boolean | undefined;
 }
@@ -160,6 +161,7 @@ function isSettledPartition({ holders, waiters }: LockInfo): boolean {
 
 /** Only the first row of a lock names its waiters. */
 function toRows(lock: LockInfo, { selects }: Query): readonly Row[] {
+  // `lockRows` returns one row for each holder, in order, without the column HELD and the waiters.
   const rows = lockRows(lock, (ms) => `${ms / 1_000} s`).flatMap((row, index) => {
     const holder = lock.holders[index] as LockHolder;
     return selects(holder) ? [row.toSpliced(titles.indexOf('HELD'), 0, formatHeld(holder))] : [];

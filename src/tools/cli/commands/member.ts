@@ -76,8 +76,8 @@ const add: Command = {
   async run(context) {
     const [name, ...extraArgs] = context.args;
     if (name === undefined) throw badArgs('member name not provided');
-    const urls = extraArgs.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
-    if (extraArgs.length > 0) throw badArgs(`too many arguments${urls.join('')}`);
+    const hints = extraArgs.filter((word) => /^http/i.test(word)).map((url) => `, did you mean --peer-urls=${url}`);
+    if (extraArgs.length > 0) throw badArgs(`too many arguments${hints.join('')}`);
     const peerUrls = parsePeerUrls(context);
     const { members } = await context.call('memberList', {}, 'read');
     if (members.some((member) => member.name === name && member.peerURLs.join() !== peerUrls.join())) {

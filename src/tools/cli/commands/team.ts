@@ -132,10 +132,10 @@ for every team whose file works. After a restore or a start-over none does: name
     const newest = await findNewestFiles(context, file);
     // A restore ends all files, and brings back the teams that were removed after the backup. New files would let those
     // in again. So a team whose file does not work gets a new one only if the operator names it.
-    const ended = [...newest.keys()].filter((team) => !isWorking(newest.get(team)?.state) && !named.includes(team));
-    const teams = named.length > 0 ? named : [...newest.keys()].filter((team) => !ended.includes(team));
-    const endedNote = `These teams may have no working file: ${ended.join(', ')}. Name those that you have not removed in "leasectl team reissue NAME…", and run "leasectl team remove NAME" for the others.`;
-    if (teams.length === 0 && ended.length > 0) throw generalError(endedNote);
+    const skipped = [...newest.keys()].filter((team) => !isWorking(newest.get(team)?.state) && !named.includes(team));
+    const teams = named.length > 0 ? named : [...newest.keys()].filter((team) => !skipped.includes(team));
+    const skippedNote = `These teams may have no working file: ${skipped.join(', ')}. Name those that you have not removed in "leasectl team reissue NAME…", and run "leasectl team remove NAME" for the others.`;
+    if (teams.length === 0 && skipped.length > 0) throw generalError(skippedNote);
     if (teams.length === 0) return print(context, ['The cluster has no teams. To add earlier ones again, name them.']);
     const targets = new Map(teams.map((team) => [team, { file, path: readReplaceablePath(context, team) }]));
     const hasEnabled = await prepareCluster(context);
@@ -150,7 +150,7 @@ for every team whose file works. After a restore or a start-over none does: name
     }
     print(context, [
       'Keep each file secret, and give it to its team.',
-      ...(ended.length > 0 ? [endedNote] : []),
+      ...(skipped.length > 0 ? [skippedNote] : []),
       ...describeUnrestricted(await listUnrestricted(context), file, hasEnabled),
     ]);
   },
@@ -163,6 +163,7 @@ async function findNewestFiles(
   context: Context,
   file: MemberFile,
 ): Promise<ReadonlyMap<string, { readonly account: Account; readonly state: FileState }>> {
+  // A team's accounts are listed oldest first, so the map keeps the newest.
   const accounts = new Map((await listAccounts(context)).map((account) => [account.team, account]));
   const read = async (account: Account) =>
     [account.team, { account, state: await readFileState(context, account, file) }] as const;

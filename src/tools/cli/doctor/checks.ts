@@ -60,14 +60,14 @@ const secondsPerDay = 86_400;
 const guide = 'docs/operate/troubleshooting.md';
 
 /** The flags with which a suggested command reaches the cluster. */
-type Connection = readonly string[];
+type ConnectionFlags = readonly string[];
 
 /** Returns one finding for each check that the members supplied data for. */
 export function diagnose(
   members: readonly MemberStatus[],
   unreachable: readonly UnreachableMember[],
   nowSeconds: number,
-  connection: Connection = [],
+  connection: ConnectionFlags = [],
 ): readonly Finding[] {
   const findings = [
     checkMembers(members, unreachable),
@@ -102,7 +102,7 @@ interface MetricCheck {
   readonly measure: (metrics: ParsedMetrics) => number | undefined;
   readonly max: number;
   readonly format: (value: number, metrics: ParsedMetrics) => string;
-  readonly fix: string | ((worst: MemberStatus, connection: Connection) => string);
+  readonly fix: string | ((worst: MemberStatus, connection: ConnectionFlags) => string);
 }
 
 const formatP99 = (seconds: number): string =>
@@ -227,14 +227,14 @@ function hasDiverged({ metrics }: MemberStatus | UnreachableMember): boolean {
   return metrics?.value('leasehold_history_diverged') === 1;
 }
 
-function suggestSnapshot({ name, endpoint }: MemberStatus | UnreachableMember, connection: Connection): string {
+function suggestSnapshot({ name, endpoint }: MemberStatus | UnreachableMember, connection: ConnectionFlags): string {
   const others = connection.filter((flag) => !/^--(endpoints|discovery-srv)=/.test(flag));
   return suggest('snapshot save', { name: `${name}.db`, connection: [...others, `--endpoints=${endpoint}`] });
 }
 
 function checkHistory(
   members: readonly (MemberStatus | UnreachableMember)[],
-  connection: Connection,
+  connection: ConnectionFlags,
 ): Finding | undefined {
   const diverged = members.filter(hasDiverged);
   if (diverged.length === 0) return undefined;
@@ -260,7 +260,7 @@ function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
   };
 }
 
-function checkRecovery(members: readonly MemberStatus[], connection: Connection): Finding | undefined {
+function checkRecovery(members: readonly MemberStatus[], connection: ConnectionFlags): Finding | undefined {
   const seconds = Math.max(0, ...members.map(({ metrics }) => metrics.value('leasehold_recovery_wait_seconds') ?? 0));
   if (seconds === 0) return undefined;
   return {
@@ -286,7 +286,7 @@ function checkCatchUp(members: readonly (MemberStatus | UnreachableMember)[]): F
   };
 }
 
-function checkDiskDamage(members: readonly MemberStatus[], connection: Connection): Finding | undefined {
+function checkDiskDamage(members: readonly MemberStatus[], connection: ConnectionFlags): Finding | undefined {
   const damaged = members.filter(({ metrics }) => metrics.value('leasehold_disk_damaged') === 1);
   const [first] = damaged;
   if (first === undefined) return undefined;
@@ -305,7 +305,7 @@ function checkRewrites(members: readonly MemberStatus[]): Finding | undefined {
   return finding('full disk', false, says, 'free the amount that its log names, or free some space and restart it');
 }
 
-function checkAlarms(members: readonly MemberStatus[], connection: Connection): Finding {
+function checkAlarms(members: readonly MemberStatus[], connection: ConnectionFlags): Finding {
   // The alarms of a diverged member are not those of the cluster, and cannot be disarmed.
   const raised = [...new Set(members.flatMap((member) => (hasDiverged(member) ? [] : member.alarms)))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
@@ -328,7 +328,8 @@ function checkVersions(members: readonly MemberStatus[]): Finding {
   }
   const ok = versions.length === 1;
   // The leasehold releases say more than the etcd version, but a member of etcd has none.
-  const says = (ok && releases.every(Boolean) ? releases : versions).join(', ');
+  const isAllLeasehold = releases.every(Boolean);
+  const says = (ok && isAllLeasehold ? releases : versions).join(', ');
   return finding('versions', ok, says, 'finish the upgrade: give all members the same release');
 }
 
@@ -354,7 +355,7 @@ function checkCertificates(members: readonly MemberStatus[], nowSeconds: number)
 function checkMetric(
   members: readonly MemberStatus[],
   { check, measure, max, format, fix }: MetricCheck,
-  connection: Connection,
+  connection: ConnectionFlags,
 ): Finding | undefined {
   const values = members.flatMap((member) => {
     const value = measure(member.metrics);

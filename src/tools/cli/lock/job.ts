@@ -5,7 +5,12 @@
  *
  * This file starts the command, sends the supervisor a `JobState` with the lease's deadline and any reason to stop
  * early, and prints the events that the supervisor reports. The reason is `interrupted`, or `lost` if the lock is lost
- * or `--max-hold` has passed.
+ * or `--max-hold` has passed. After such a stop, SIGKILL follows SIGTERM by `--grace` (`graceMs`).
+ *
+ * Each renewal of the lease postpones the deadline. If renewals fail, the times are counted back from the expiry, and
+ * the grace is the shorter `expiryGraceMs`, because it comes out of the TTL. With the default TTL of 10 s:
+ *
+ *   SIGTERM ── expiryGraceMs (2 s) ──> the deadline: SIGKILL ── killMarginMs (0.5 s) ──> the lease can expire
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../../client/abort.ts';
@@ -81,6 +86,7 @@ class Job {
     this.#supervisor = supervisor;
     const graceMs = context.values.ms('grace');
     this.#state = {
+      // `TreeId` explains its fields. `run` adds the others as they become known.
       tree: { name: crypto.randomUUID(), owner: process.pid },
       deadline: this.#deadline(),
       graceMs,
@@ -95,7 +101,7 @@ class Job {
     const env = treeEnvironment(tree.name, { ...ownEnv, ...this.#environment() });
     await this.#waitUntilSafeToStart();
     // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl
-    // is killed before it can send the PID. Windows has no such lookup.
+    // is killed before it can send the PID. On Windows it needs the PID, so it cannot stop the command in that case.
     this.#update({ tree });
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ argv, env });
@@ -105,16 +111,18 @@ class Job {
     finishMaxHold?.();
     if (this.#loss !== undefined) {
       await this.#loss;
+      // A lost lock is a failure even if the command has succeeded, so the exit code is never 0.
       throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
     }
     return failure;
   }
 
   /**
-   * Has the command stopped after `ms`. The lock must not pass on while the command's processes still run, so it is
-   * given up only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
+   * Stops the command after `ms`. The lock must not pass on while the command's processes still run, so it is given up
+   * only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
    */
   #startMaxHold(ms: number): () => void {
+    // This deletes the lock's key and aborts `held.signal`. Only the first reason for a loss is printed.
     const giveUpLock = (): void => this.#holder.held.exceedMaxHold(ms);
     let isExceeded = false;
     let timer = systemClock.after(ms, () => {
@@ -156,12 +164,14 @@ class Job {
     const { interrupted } = this.#context;
     const sharesTerminal = hasControllingTerminal();
     const stop = (): void => this.#update({ stop: 'interrupted' });
+    const sendDeadline = (): void => this.#update({});
     let delayedStop: NodeJS.Timeout | undefined;
     const treeExited = this.#supervisor.watch((event) => this.#onEvent(event));
-    const timer = setInterval(() => this.#update({}), updateIntervalMs);
+    const timer = setInterval(sendDeadline, updateIntervalMs);
     const subscriptions = [
       onAbort(interrupted, () => {
-        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short.
+        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short,
+        // so the command first gets half of `--grace` to exit by itself.
         const commandGotCtrlC = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
         if (commandGotCtrlC) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
         else stop();
@@ -172,6 +182,7 @@ class Job {
       }),
     ];
     const failure = await ended;
+    // The command's own cleanup is over, so after an interrupt the rest of its tree is stopped without that delay.
     clearTimeout(delayedStop);
     if (interrupted.aborted) stop();
     this.#update({ exited: true });
@@ -191,6 +202,7 @@ class Job {
   /** When the supervisor must send SIGKILL, so that the processes have ended before the lease can expire. */
   #deadline(): Deadline {
     const { lease } = this.#holder.session;
+    // `deadlineIn` reads its clocks before it calls the function, so a pause in between cannot make the deadline late.
     return deadlineIn(() => lease.remaining - killMarginMs(lease.ttl));
   }
 

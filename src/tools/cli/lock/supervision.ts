@@ -2,13 +2,17 @@
  * Monitors a command under a lock and its descendants (its "tree"), stops them when required, and reports when all have
  * exited. It normally runs in a process of its own, to which `job.ts` sends updates. It scans the process table
  * repeatedly, and goes through these phases:
- * - `running`: until leasectl asks for a stop, or the lease's deadline is near.
- * - `terminating`: SIGTERM was sent. It lasts for the grace time, and at most until the deadline.
- * - `killing`: each scan sends SIGKILL to what it finds.
- * - `done`: the command has exited, and no process is left to wait for. It can follow any phase.
+ *
+ *   phase         signal                  ends when                                           next phase
+ *   running       none                    leasectl asks for a stop, or the deadline is near   terminating
+ *   terminating   SIGTERM on entry        the grace time is over                              killing
+ *   killing       SIGKILL on every scan
+ *
+ * Once the deadline has passed, `killing` begins at once. In any phase, `done` follows when the command has exited and
+ * no process is left to wait for. The `ProcessTree` remembers what its last scan found, and sends the signals to that.
  */
 import { openTree } from '../../../platform/process-tree.ts';
-import type { ProcessTree, TreeId } from '../../../platform/process-tree-contract.ts';
+import type { ProcessTree, TreeId, TreeMember } from '../../../platform/process-tree-contract.ts';
 import { type Deadline, monotonicMs, msUntil } from './deadline.ts';
 
 /** Everything that the supervisor needs to know. Each update replaces the previous one. */
@@ -25,7 +29,10 @@ export interface JobState {
   readonly leaveBackground: boolean;
   /** Why the tree must stop, if it must. */
   readonly stop?: 'interrupted' | 'lost';
-  /** Whether the command's own process has exited. */
+  /**
+   * Whether the command's own process is believed to have exited. It may still run, because this is also set when
+   * leasectl, or the process that reports the exit (`launcher.ts`), was killed.
+   */
   readonly exited?: true;
 }
 
@@ -35,7 +42,7 @@ export interface JobEvent {
    * - `expiring`: the tree is being stopped because the lease was not renewed in time.
    * - `background`: the command has exited, but processes that it started still run.
    * - `killed`: SIGKILL was sent.
-   * - `unkillable`: processes remain `reportDelayMs` after SIGKILL.
+   * - `unkillable`: processes have outlasted SIGKILL by at least `reportDelayMs`.
    * - `done`: no process is left to wait for.
    */
   readonly type: 'expiring' | 'background' | 'killed' | 'unkillable' | 'done';
@@ -54,13 +61,14 @@ export class Supervision {
   readonly #tree: ProcessTree;
   #state: JobState;
   #phase: 'running' | 'terminating' | 'killing' | 'done' = 'running';
-  /** The time of the last stop request, exit or phase change. */
+  /** The time of the last stop request, exit or phase change. The scan interval and `reportDelayMs` count from it. */
   #changedAtMs = monotonicMs();
   #graceEndMs = Number.POSITIVE_INFINITY;
   /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
   /** The result of the last scan. */
   #pids: readonly number[] = [];
+  /** The wait for the next step begins with the immediate, which then sets the timer. */
   #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -85,24 +93,30 @@ export class Supervision {
     this.#timer = setTimeout(() => this.#step(), Math.max(0, delayMs));
   }
 
+  /**
+   * A scan can block for seconds, during which no update is received. Right after it, the deadline may thus seem to
+   * have passed although the lease was renewed. So all that depends on the deadline is decided before the scan. If the
+   * deadline really passes during a scan, SIGKILL is late, and only `killMarginMs` (deadline.ts) covers that delay.
+   */
   #step(): void {
-    // A scan of the process table can block for seconds, during which no update is received. Right after a scan, the
-    // deadline may thus seem to have passed although the lease was renewed. So it is checked before the scan.
-    if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
+    if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#killBeforeScan();
     const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
+
     const processes = this.#tree.scan();
-    const pids = processes.map(({ pid }) => pid);
-    this.#pids = pids;
-    if (isNextPhaseDue && this.#phase === 'running') this.#terminate(pids);
-    else if (isNextPhaseDue) this.#enter('killing');
-    if (this.#phase === 'killing') this.#kill(pids);
-    // A daemon is a descendant that has left the command's POSIX session.
-    const nonDaemons = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
-    // If the command exits by itself, daemons may stay, and with `leaveBackground` all descendants may. Once the tree
-    // is being stopped, all must exit. The command's own PID is awaited even with `leaveBackground`, because `exited`
-    // is also set if only the process that reports the exit (see `launcher.ts`) was killed.
-    const awaited = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : nonDaemons;
-    this.#finishOrScanAgain(this.#phase === 'running' ? awaited : pids);
+    this.#pids = processes.map(({ pid }) => pid);
+
+    if (isNextPhaseDue) this.#advancePhase();
+    if (this.#phase === 'killing') this.#kill();
+    this.#finishOrScanAgain(this.#pidsToAwait(processes));
+  }
+
+  #pidsToAwait(processes: readonly TreeMember[]): readonly number[] {
+    // Once the tree is being stopped, all must exit.
+    if (this.#phase !== 'running') return this.#pids;
+    // All descendants may stay. The command itself may not, and `exited` does not prove that it is gone.
+    if (this.#state.leaveBackground) return this.#pids.filter((pid) => pid === this.#state.tree.root);
+    // Only daemons may stay, which are descendants that have left the command's POSIX session.
+    return processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
   }
 
   /** `pids` are the processes that must still exit. */
@@ -119,8 +133,8 @@ export class Supervision {
     const waitedMs = monotonicMs() - this.#changedAtMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // An immediate runs after pending messages, so the delay uses a deadline that was sent during the scan. A timer
-    // that is set here could fire before that message is received.
+    // A later deadline may have been sent during the scan, and not yet been received. A timer that is set here could
+    // fire before it is. An immediate runs after pending messages, so the delay is computed there.
     this.#immediate = setImmediate(() => this.#stepAfter(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 
@@ -131,27 +145,34 @@ export class Supervision {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Kills the known processes without waiting for a scan. */
-  #expire(): void {
+  /** At the deadline, the known processes cannot wait for a scan. The same step then kills what its scan adds. */
+  #killBeforeScan(): void {
     if (this.#state.stop === undefined) this.#report('expiring', this.#pids);
     this.#enter('killing');
-    this.#kill(this.#pids);
+    this.#kill();
   }
 
-  #terminate(pids: readonly number[]): void {
+  #advancePhase(): void {
+    if (this.#phase === 'running') this.#terminate();
+    else this.#enter('killing');
+  }
+
+  #terminate(): void {
     const { stop, graceMs } = this.#state;
+    const hasSigterm = this.#tree.terminate !== undefined;
     // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
-    const isGraceful = this.#tree.terminate !== undefined || stop === 'interrupted';
-    if (isGraceful) this.#tree.terminate?.();
+    const isGraceful = hasSigterm || stop === 'interrupted';
+    this.#tree.terminate?.();
     this.#enter(isGraceful ? 'terminating' : 'killing');
     this.#graceEndMs = monotonicMs() + graceMs;
-    if (stop === undefined) this.#report('expiring', pids);
+    if (stop === undefined) this.#report('expiring', this.#pids);
   }
 
-  #kill(pids: readonly number[]): void {
-    if (pids.length === 0) return;
+  /** Kills the processes of the last scan. */
+  #kill(): void {
+    if (this.#pids.length === 0) return;
     this.#tree.kill();
-    this.#report(monotonicMs() - this.#changedAtMs < reportDelayMs ? 'killed' : 'unkillable', pids);
+    this.#report(monotonicMs() - this.#changedAtMs < reportDelayMs ? 'killed' : 'unkillable', this.#pids);
   }
 
   #enter(phase: 'terminating' | 'killing' | 'done'): void {

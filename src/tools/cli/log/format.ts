@@ -134,8 +134,8 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return formatAuthChange(tuple, formatKey);
     case 16:
     case 17: {
-      // Both kinds wrap another command with the authenticated user who sent it. The auth revision after the name is
-      // not shown.
+      // Both kinds wrap another command with the authenticated user who sent it; 17 wraps the kinds above 17. The auth
+      // revision after the name is not shown.
       const caller = fieldPart('by', tuple.text());
       tuple.number();
       return joinParts([formatOperation(tuple, formatKey), caller]);
@@ -194,6 +194,7 @@ function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
   tuple.bytes(); // Skip the password hash or signing key.
   const range = formatKeyRange(tuple, formatKey);
   const access = fieldPart('access', tuple.choice(['read', 'write', 'read-write']));
+  // Names that are empty are left out.
   const parts = names.filter(({ json }) => !Object.values(json).includes(''));
   if (action.endsWith('-permission')) parts.push(...range);
   if (action === 'grant-permission') parts.push(access);
@@ -305,7 +306,7 @@ function toCamelCase(name: string): string {
   return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** Quotes a text unless it is a single word. */
+/** Quotes a text unless it is printable ASCII without a space or a double quote. */
 function quoteIfNeeded(text: string): string {
   return /^[!#-~]+$/.test(text) ? text : quoteGo(text);
 }

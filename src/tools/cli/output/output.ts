@@ -63,7 +63,7 @@ export interface SimpleStyle extends KeyStyle {
 export const formats = ['simple', 'json', 'fields', 'table', 'protobuf'] as const;
 type Format = (typeof formats)[number];
 
-/** `responses` cannot be printed as a table, and `rows` cannot be printed as protobuf. */
+/** `responses` cannot be printed as a table, and `rows` cannot be printed as protobuf. `anything` has no limit. */
 export type OutputKind = 'responses' | 'rows' | 'anything';
 
 /** Prints the output of one command. */
@@ -80,7 +80,7 @@ export class Output {
     this.#style = { ...style, showName: (name) => (isTerminal ? escapeControls(name) : name) };
     const format = formats.find((each) => each === formatName);
     if (format === undefined) throw badFeature('unsupported output format');
-    const isUnsupported = format === 'table' ? kind === 'responses' : format === 'protobuf' && kind === 'rows';
+    const isUnsupported = (kind === 'responses' && format === 'table') || (kind === 'rows' && format === 'protobuf');
     if (isUnsupported) throw badFeature(`${format} not supported as output format`);
     if (style.valueOnly && format !== 'simple') throw badArgs('print-value-only is only for `--write-out=simple`');
     this.#format = format;
@@ -121,6 +121,7 @@ export class Output {
     this.show({ type: 'LeaseRevokeResponse', message, simple: ({ showName }) => [`${showName(text)}\n`] });
   }
 
+  /** Prints in the selected format. Unlike `show`, it leaves escaping the simple format to its caller. */
   rows({ simple, fields, json, table }: Rows): void {
     if (this.#format === 'json') this.#write(this.#escapeForTerminal([formatJson(json()), '\n']));
     else if (this.#format === 'table') this.#write([table()]);

@@ -203,7 +203,8 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
 
 /**
  * When the view changes, the link or form that had the focus disappears. This moves the focus to the new view, so that
- * the keyboard continues there. On the first render, it does so only after the sign-in form.
+ * the keyboard continues there. On the first render, it does so only after the sign-in form, which a user who is
+ * signed in has just used.
  */
 function useFocusOnChange(viewKey: string): { current: HTMLElement | null } {
   const [main, isFirst] = [useRef<HTMLElement>(null), useRef(true)];

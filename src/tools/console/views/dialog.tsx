@@ -63,15 +63,17 @@ function Confirmation({ action }: { readonly action: Action }): JSX.Element {
   const [dialog, closeButton] = [useRef<HTMLDialogElement>(null), useRef<HTMLButtonElement>(null)];
   const [input, setInput] = useState<Input>({ length: '', why: '', force: false });
   const [{ state, text }, setOutcome] = useState<Outcome>({ state: 'asking', text: '' });
-  const [closed] = useState(() => new AbortController());
+  const [untilClosed] = useState(() => new AbortController());
   useLayoutEffect(() => {
     dialog.current?.showModal();
     // If the permissions cannot be read, the user may still confirm, and the members decide.
     mayWrite(action.key).then(
-      (isAllowed) => isAllowed || setOutcome((outcome) => (outcome.state === 'asking' ? forbidden : outcome)),
+      (isAllowed) => {
+        if (!isAllowed) setOutcome((outcome) => (outcome.state === 'asking' ? forbidden : outcome));
+      },
       () => {},
     );
-    return () => closed.abort();
+    return () => untilClosed.abort();
   }, []);
   const isFinal = state === 'done' || state === 'forbidden';
   // The focus begins on the harmless button, and returns to it when the other one disappears.
@@ -81,7 +83,7 @@ function Confirmation({ action }: { readonly action: Action }): JSX.Element {
     if (state === 'working' || isFinal) return;
     setOutcome({ state: 'working', text: action.progress ?? 'Working …' });
     try {
-      setOutcome({ state: 'done', text: await action.perform(input, closed.signal) });
+      setOutcome({ state: 'done', text: await action.perform(input, untilClosed.signal) });
     } catch (error) {
       setOutcome({ state: 'refused', text: describeRefusal(error) });
     }

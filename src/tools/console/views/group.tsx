@@ -144,6 +144,7 @@ function PartitionMap({ group, filter, partition, isSelected }: MapProps): JSX.E
           <title>{formatParticipant(instance)}</title>
         </path>
       )),
+    // `isSelected` is a new function on every render, so `filter` stands in for it.
     [group, filter, columns],
   );
   const select = ({ currentTarget, clientX, clientY }: MouseEvent): void => {

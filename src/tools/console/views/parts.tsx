@@ -41,6 +41,7 @@ interface SectionProps {
 /** A titled part of a view. It says if its data is still being read, could not be read, or is not current. */
 export function Section({ title, isMain = false, reading, note, controls, children }: SectionProps): JSX.Element {
   const Heading = isMain ? 'h1' : 'h2';
+  // Stale data cannot be refreshed, or is one member's own copy. Delayed data is being refreshed, but slowly.
   const isStale = reading?.isStale ?? (!connection.isConnected || connection.isPaused);
   const isMissing = reading !== undefined && reading.data === undefined;
   const isDelayed = reading !== undefined && !isMissing && !isStale && Date.now() - reading.atMs > delayedMs;
