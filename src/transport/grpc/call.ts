@@ -5,12 +5,24 @@
  * - A bidirectional (`bidi`) method starts at once in `begin`, and gets each request through its `Sink`. It may `pause`
  *   its input, which then waits here.
  *
- * The RPC ends once, in `#finish`: with a status from `end` or `fail`, or because the stream was aborted.
+ * What happens to arriving bytes depends on the state of the input:
+ *
+ *     reading   they are parsed at once
+ *     paused    they wait in `#pausedInput`, from `pause` until `resume` has parsed all that waited (`#isInputHeld`)
+ *     unwanted  they are discarded, because the RPC has ended or has its only request (`#wantsInput`)
+ *
+ * The end of the input, the client's *half-close*, waits behind paused bytes too, and then goes to `#endInput`. The RPC
+ * itself ends once, in `#finish`: with a status from `end` or `fail`, or because the stream was aborted.
  *
  * Two limits bound its memory. Responses are charged to the *send budget* (`listener/send-budget.ts`) until the client
- * reads them. A request that arrives in parts is an `Upload`, which may have to wait for a reservation of its size
- * (docs/internals/uploads.md). The upload is released once the method has the request. If the method puts the request
- * into the admission queue (`addBacklog`), `release` does nothing, and the reservation lasts until it leaves.
+ * reads them. A request that arrives in parts is an `Upload`, whose client may have to wait until memory is reserved
+ * for all of it (docs/internals/uploads.md). The call tells the upload how far the request has come:
+ *
+ *     update            a further part has arrived
+ *     complete          the last part has arrived; the reservation stays until the method runs
+ *     keepWhileQueued   the method has put the request into the admission queue, so `release` must do nothing
+ *     releaseFromQueue  the request has left that queue, which ends the reservation
+ *     release           the method has the request, or the RPC has ended, which ends the reservation too
  */
 
 import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
@@ -102,7 +114,7 @@ export class Call
   readonly metadata: RequestHeaders;
   timeoutMs: number | undefined;
   readonly #arrivedMs: number;
-  /** The client compresses its messages, so responses are compressed too. */
+  /** The client compresses its messages, so responses may be compressed too. gRPC flags that for each message. */
   readonly #usesGzip: boolean;
   /** The RPC's entry in `Deadlines`. */
   #deadlineSlot = noSlot;
@@ -116,6 +128,7 @@ export class Call
   #reader: MessageReader | undefined;
   /** The request of a unary or server-streaming RPC, until it runs. */
   #request: Uint8Array | undefined;
+  /** That request has arrived. This stays set after it has run. */
   #requestReceived = false;
   /** Receives the requests of a `bidi` call. */
   #sink: Sink | undefined;
@@ -197,7 +210,9 @@ export class Call
       this.end();
     } else {
       // Encoding in chunks and compressing take time, during which the RPC may end for another reason.
-      this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
+      this.writeLarge(response).then(() => {
+        if (!this.#finished) this.end();
+      }, this.failed.bind(this));
     }
   }
 
@@ -206,7 +221,7 @@ export class Call
     this.fail(this.connection.options.errors.named(name));
   }
 
-  /** Like `fail`, for any thrown value. */
+  /** Like `fail`, for any thrown value. The name is that of the method in `Reply`. */
   failed(error: unknown): void {
     this.fail(this.connection.options.errors.fromThrown(error));
   }
@@ -298,7 +313,7 @@ export class Call
 
   /** Bytes that are reported to `#stream.consume` let the client send more. Those that wait here do not. */
   onData(chunk: Uint8Array, from: number, to: number): void {
-    const isReading = this.#wantsInput() && !this.#paused && this.#pausedInput === undefined;
+    const isReading = this.#wantsInput() && !this.#isInputHeld();
     const offset = isReading ? this.#read(chunk, from, to) : from;
     // Unparsed bytes are discarded if the RPC needs no more input, and otherwise wait for `resume`.
     if (!this.#wantsInput()) this.#stream.consume(to - offset);
@@ -307,8 +322,9 @@ export class Call
 
   onHalfClose(): void {
     this.#halfClosed = true;
-    if (this.#paused || this.#pausedInput !== undefined) return;
-    if (this.#sink === undefined) this.#endInput();
+    if (this.#isInputHeld()) return;
+    const hasBidiListener = this.#sink !== undefined;
+    if (!hasBidiListener) this.#endInput();
     // To cancel a call, grpc-js half-closes its stream and then resets it. A `bidi` method would take the half-close
     // for a normal end, so it learns of it only after the reset has had time to arrive.
     else afterNextPoll(() => this.#endInput());
@@ -339,6 +355,7 @@ export class Call
 
   /** Takes one complete request from `#reader`. Returns whether that should go on parsing. */
   message(chunk: Uint8Array, from: number, to: number): boolean {
+    // If the RPC ends in the middle of a chunk, the reader goes on to the chunk's end, and each message is dropped.
     if (this.#finished) return true;
     if (this.#method?.kind === 'bidi') {
       this.#stream.upload?.release();
@@ -356,6 +373,11 @@ export class Call
   /** A method that takes one request ignores what follows it. */
   #wantsInput(): boolean {
     return !this.#finished && !this.#requestReceived;
+  }
+
+  /** After `resume`, new input must still wait behind what arrived during the pause. */
+  #isInputHeld(): boolean {
+    return this.#paused || this.#pausedInput !== undefined;
   }
 
   /** Returns the offset at which it stopped: `to`, unless the call was paused or has its only request. */
@@ -382,7 +404,7 @@ export class Call
     while (this.#pausedInput !== undefined && !this.#paused && !this.#finished) {
       if (this.#pausedInput.read((chunk, from, to) => this.#read(chunk, from, to))) this.#pausedInput = undefined;
     }
-    if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
+    if (this.#halfClosed && !this.#isInputHeld()) this.#endInput();
   }
 
   /** Handles the end of the client's input: normal between the messages of a `bidi` method, and otherwise too early. */
@@ -420,8 +442,8 @@ export class Call
 let deferredCallbacks: (() => void)[] = [];
 
 /**
- * Defers a callback until after the event loop's next poll phase. Callbacks run in batches, so that their output shares
- * one write.
+ * Defers a callback until the event loop has polled the sockets once more. The first `setImmediate` runs right after
+ * the current poll, so it takes a second one. Callbacks run in batches, so that their output shares one write.
  */
 function afterNextPoll(callback: () => void): void {
   if (deferredCallbacks.push(callback) > 1) return;

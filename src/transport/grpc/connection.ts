@@ -3,7 +3,9 @@
  * - Input: each chunk from the socket is parsed, and then the RPCs whose requests it completed are run. A busy
  *   connection pauses until the next event loop iteration, so that it cannot delay the others.
  * - Output: frames collect until `GrpcServer` calls `send`, so that many responses share one write. Until the client
- *   reads them, they count against the *send budget* (`listener/send-budget.ts`).
+ *   reads them, they count against the *send budget* (`listener/send-budget.ts`). Bytes are charged with `tryReserve`
+ *   and never released: when the charges reach a limit, the budget recounts with `#countBufferedBytes`. It then
+ *   refuses a charge beyond this connection's limit, or destroys the fullest connections if the total is too high.
  * - Lifetime: the server's *preface*, its first frames, makes the connection usable for a gRPC client. A GOAWAY frame
  *   tells the client to open another connection, while its open RPCs finish.
  */
@@ -39,6 +41,8 @@ const frameWorkMax = 384;
 const abortsPerIterationMax = 128;
 /** Smaller output is copied to the socket, which would otherwise keep a whole write buffer in memory for it. */
 const zeroCopyBytesMin = writerBytes / 4;
+/** A timeout that is measured from this time never expires. */
+const infiniteFutureMs = Number.POSITIVE_INFINITY;
 
 /** The state that all connections share. `GrpcServer` implements it. */
 export interface GrpcHost {
@@ -52,10 +56,7 @@ export interface GrpcHost {
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
 }
 
-/**
- * A member that cannot serve *redirects* an RPC: it refuses the stream, and gRPC retries at the next endpoint. If the
- * client is back within this time, it probably has no other endpoint, and gets an ordinary error instead.
- */
+/** A request within this time after a redirect is taken for its retry; see `tryRedirect`. */
 const retryMsMax = 400;
 
 export class GrpcConnection implements ConnectionHost, CallConnection {
@@ -72,15 +73,16 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: Call[] = [];
   #isSendRequested = false;
+  /** `goAway` has asked the client to open another connection. Other causes of a GOAWAY do not set this. */
   #isGoingAway = false;
   /** The unused part of a write buffer that the socket references. It counts against the send budget until 'drain'. */
   #pinnedBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   lastReadMs: number;
   lastPingMs: number;
-  /** When the last stream ended. `shutdownIdle` sets it to Infinity, so that the idle timeout does not expire again. */
+  /** When the last stream ended, or `infiniteFutureMs` once `shutdownIdle` has handled the idle timeout. */
   idleSinceMs: number;
-  /** When the preface was sent, or Infinity while that is delayed. `Reconnects` times its GOAWAY by this. */
+  /** When the preface was sent, or `infiniteFutureMs` while it is delayed. `Reconnects` times its GOAWAY by this. */
   readySinceMs: number;
   /** Whether a request has arrived. */
   isUsed = false;
@@ -104,6 +106,22 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     accepted.uploads.onThrottle((isThrottled) => this.http2.streams.setThrottled(isThrottled));
   }
 
+  get name(): string {
+    this.#name ??= `${remoteHost(this.#socket) ?? 'unix'}:${this.#socket.remotePort}`;
+    return this.#name;
+  }
+
+  get liveness(): LivenessTracker {
+    this.#liveness ??= new LivenessTracker(this, this.#socket);
+    return this.#liveness;
+  }
+
+  get uploads(): UploadAccount {
+    return this.accepted.uploads;
+  }
+
+  // Input
+
   listen(): void {
     this.#socket.on('data', (chunk: Buffer) => {
       this.lastReadMs = performance.now();
@@ -118,52 +136,68 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#socket.resume();
   }
 
-  get name(): string {
-    this.#name ??= `${remoteHost(this.#socket) ?? 'unix'}:${this.#socket.remotePort}`;
-    return this.#name;
+  /** Parses a chunk. Returns false if it has so many frames that the rest waits for the next event loop iteration. */
+  #read(chunk: Buffer): boolean {
+    const { streams } = this.http2;
+    const { unconsumedBytes } = streams;
+    // A stalled client gets no memory for its uploads until it sends something.
+    this.uploads.recordInput();
+    const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
+    // Charge the input that paused RPCs have not read. It cannot be rejected, because flow control has allowed it.
+    if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
+    if (consumed < chunk.length) this.#deferReading(chunk.subarray(consumed));
+    if (this.#readyCalls.length > 0) this.#runReadyCalls();
+    return consumed === chunk.length;
   }
 
-  get liveness(): LivenessTracker {
-    this.#liveness ??= new LivenessTracker(this, this.#socket);
-    return this.#liveness;
+  /** Pauses reading until the next event loop iteration, which starts with the `remainder` of a chunk. */
+  #deferReading(remainder?: Buffer): void {
+    this.#socket.pause();
+    setImmediate(() => {
+      if (this.#socket.destroyed) return;
+      // The socket emits its next chunk only after this callback has returned, so the remainder comes first.
+      this.#socket.resume();
+      if (remainder === undefined) return;
+      this.lastReadMs = performance.now();
+      this.#read(remainder);
+    });
   }
+
+  runAfterChunk(call: Call): void {
+    this.#readyCalls.push(call);
+  }
+
+  /** RPCs run only after the frames that arrived with them are parsed, because those may cancel them. */
+  #runReadyCalls(): void {
+    const calls = this.#readyCalls;
+    this.#readyCalls = [];
+    for (const call of calls) call.run();
+  }
+
+  onRequest(stream: Stream, headers: RequestHeaders): void {
+    if (!this.isUsed) this.#isLibrary = headers.get('user-agent')?.startsWith(libraryUserAgent) === true;
+    this.isUsed = true;
+    this.#sendPreface();
+    this.#host.onRequest(this, stream, headers);
+  }
+
+  addBacklog(bytes: number): void {
+    this.http2.streams.addBacklog(bytes);
+  }
+
+  /** A lingering stream is one whose response has ended while the client is still sending. */
+  onLingering(): void {
+    setImmediate(() => this.http2.streams.resetLingering());
+  }
+
+  // Output
 
   tryReserve(bytes: number, pieces = 1): boolean {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
-  /**
-   * Sends nothing until `delay` resolves or a request arrives. A gRPC client does not use a connection before it has
-   * the server's preface, whereas other HTTP/2 clients send their request at once.
-   */
-  delayPreface(delay: Promise<void>): void {
-    this.readySinceMs = Number.POSITIVE_INFINITY;
-    void delay.then(() => this.#sendPreface());
-  }
-
-  #isPrefaceDelayed(): boolean {
-    return this.readySinceMs === Number.POSITIVE_INFINITY;
-  }
-
-  #sendPreface(): void {
-    if (!this.#isPrefaceDelayed()) return;
-    this.readySinceMs = performance.now();
-    this.requestSend();
-  }
-
-  goAway(): void {
-    this.#isGoingAway = true;
-    this.http2.shutdown();
-  }
-
-  tryRedirect(): boolean {
-    // The library retries after an ordinary error too, and can then report its cause.
-    if (this.#isLibrary) return false;
-    // After a GOAWAY, no retry can arrive on this connection.
-    if (this.#isGoingAway) return true;
-    if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
-    this.#lastRedirectMs = this.lastReadMs;
-    return true;
+  get full(): boolean {
+    return this.accepted.full;
   }
 
   /** A long text is truncated if it does not fit into the send budget. */
@@ -173,57 +207,10 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return fits ? text : encodeStatusMessage(message, statusTextCongestedBytesMax);
   }
 
-  get uploads(): UploadAccount {
-    return this.accepted.uploads;
-  }
-
-  addBacklog(bytes: number): void {
-    this.http2.streams.addBacklog(bytes);
-  }
-
-  /** `Reconnects` spares such a connection, because the Node.js library would lose its open RPCs after a GOAWAY. */
-  get hasOpenLibraryCalls(): boolean {
-    return this.#isLibrary && this.http2.streams.count > 0;
-  }
-
-  get full(): boolean {
-    return this.accepted.full;
-  }
-
-  ping(nowMs: number): void {
-    this.lastPingMs = nowMs;
-    this.http2.ping();
-  }
-
-  /**
-   * Sends GOAWAY on an idle connection, and destroys it shortly afterwards if it has never had a request. Any other
-   * client may only be paused, and send a request when it resumes, before it reads the GOAWAY. Such a connection stays
-   * open until the keepalive times out.
-   */
-  shutdownIdle(): void {
-    this.idleSinceMs = Number.POSITIVE_INFINITY;
-    this.http2.shutdown();
-    this.accepted.setTimeout(grpcGoawayMsMax);
-    this.accepted.onTimeout(() => {
-      if (this.isUsed) this.accepted.setTimeout(Number.POSITIVE_INFINITY);
-      else this.destroy();
-    });
-  }
-
-  /** The final GOAWAY tells a client that resumes later which requests were not processed, so that it repeats them. */
-  closeUnresponsive(): void {
-    this.http2.end(errorCodes.noError);
-  }
-
-  destroy(): void {
-    this.#socket.destroy();
-  }
-
-  /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
-  onClose(): void {
-    // The getter creates a tracker if there is none yet. One that was created later would never learn of the close.
-    this.liveness.markClosed();
-    if (this.http2.streams.abort(abortsPerIterationMax)) setImmediate(() => this.onClose());
+  requestSend(): void {
+    if (this.#isSendRequested) return;
+    this.#isSendRequested = true;
+    this.#host.requestSend(this);
   }
 
   /** Writes pending output until the socket buffers `clientSocketBytesMax`. The rest follows on 'drain'. */
@@ -262,7 +249,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     }
     this.#pinnedBytes = writer.buffer.length - socket.writableLength;
     writer.detach();
-    // The result is ignored, because the output itself was already charged to the send budget.
+    // The memory is in use even if the budget refuses it. The next recount then includes it.
     this.accepted.tryReserve(this.#pinnedBytes);
   }
 
@@ -273,63 +260,88 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes;
   }
 
-  runAfterChunk(call: Call): void {
-    this.#readyCalls.push(call);
+  // Lifetime
+
+  /**
+   * Sends nothing until `delay` resolves or a request arrives. A gRPC client does not use a connection before it has
+   * the server's preface, whereas other HTTP/2 clients send their request at once.
+   */
+  delayPreface(delay: Promise<void>): void {
+    this.readySinceMs = infiniteFutureMs;
+    void delay.then(() => this.#sendPreface());
   }
 
-  // ConnectionHost
-
-  onRequest(stream: Stream, headers: RequestHeaders): void {
-    if (!this.isUsed) this.#isLibrary = headers.get('user-agent')?.startsWith(libraryUserAgent) === true;
-    this.isUsed = true;
-    this.#sendPreface();
-    this.#host.onRequest(this, stream, headers);
+  #isPrefaceDelayed(): boolean {
+    return this.readySinceMs === infiniteFutureMs;
   }
 
-  requestSend(): void {
-    if (this.#isSendRequested) return;
-    this.#isSendRequested = true;
-    this.#host.requestSend(this);
+  #sendPreface(): void {
+    if (!this.#isPrefaceDelayed()) return;
+    this.readySinceMs = performance.now();
+    this.requestSend();
   }
 
-  /** A lingering stream is one whose response has ended while the client is still sending. */
-  onLingering(): void {
-    setImmediate(() => this.http2.streams.resetLingering());
+  /**
+   * A member that cannot serve *redirects* an RPC: it refuses the stream, and gRPC retries at the next endpoint. If the
+   * client is back within `retryMsMax`, it probably has no other endpoint, and gets an ordinary error instead.
+   */
+  tryRedirect(): boolean {
+    // The library retries after an ordinary error too, and can then report its cause.
+    if (this.#isLibrary) return false;
+    // After a GOAWAY, no retry can arrive on this connection.
+    if (this.#isGoingAway) return true;
+    if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
+    this.#lastRedirectMs = this.lastReadMs;
+    return true;
+  }
+
+  goAway(): void {
+    this.#isGoingAway = true;
+    this.http2.shutdown();
+  }
+
+  /** `Reconnects` spares such a connection, because the Node.js library would lose its open RPCs after a GOAWAY. */
+  get hasOpenLibraryCalls(): boolean {
+    return this.#isLibrary && this.http2.streams.count > 0;
+  }
+
+  ping(nowMs: number): void {
+    this.lastPingMs = nowMs;
+    this.http2.ping();
   }
 
   onIdle(): void {
     this.idleSinceMs = performance.now();
   }
 
-  /** Parses a chunk. Returns false if it has so many frames that the rest waits for the next event loop iteration. */
-  #read(chunk: Buffer): boolean {
-    const { streams } = this.http2;
-    const { unconsumedBytes } = streams;
-    this.uploads.recordInput();
-    const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
-    // Charge the input that paused RPCs have not read. It cannot be rejected, because flow control has allowed it.
-    if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
-    if (consumed < chunk.length) this.#deferReading(chunk.subarray(consumed));
-    if (this.#readyCalls.length > 0) this.#runReadyCalls();
-    return consumed === chunk.length;
-  }
-
-  /** Pauses reading until the next event loop iteration, which starts with the `remainder` of a chunk. */
-  #deferReading(remainder?: Buffer): void {
-    this.#socket.pause();
-    setImmediate(() => {
-      if (this.#socket.destroyed) return;
-      this.#socket.resume();
-      if (remainder === undefined) return;
-      this.lastReadMs = performance.now();
-      this.#read(remainder);
+  /**
+   * Sends GOAWAY on an idle connection, and destroys it shortly afterwards if it has never had a request. Any other
+   * client may only be paused, and send a request when it resumes, before it reads the GOAWAY. Such a connection stays
+   * open until the keepalive times out.
+   */
+  shutdownIdle(): void {
+    this.idleSinceMs = infiniteFutureMs;
+    this.http2.shutdown();
+    this.accepted.setTimeout(grpcGoawayMsMax);
+    this.accepted.onTimeout(() => {
+      if (this.isUsed) this.accepted.setTimeout(Number.POSITIVE_INFINITY);
+      else this.destroy();
     });
   }
 
-  /** RPCs run only after the frames that arrived with them are parsed, because those may cancel them. */
-  #runReadyCalls(): void {
-    const calls = this.#readyCalls;
-    this.#readyCalls = [];
-    for (const call of calls) call.run();
+  /** The final GOAWAY tells a client that resumes later which requests were not processed, so that it repeats them. */
+  closeUnresponsive(): void {
+    this.http2.end(errorCodes.noError);
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
+  onClose(): void {
+    // The getter creates a tracker if there is none yet. One that was created later would never learn of the close.
+    this.liveness.markClosed();
+    if (this.http2.streams.abort(abortsPerIterationMax)) setImmediate(() => this.onClose());
   }
 }

@@ -23,7 +23,10 @@ import { Reconnects } from './reconnects.ts';
 
 export type HttpStreamHandler = (stream: Stream, headers: RequestHeaders, connection: AcceptedConnection) => void;
 
-/** A client that has been silent for `intervalMs`, which may be infinite, must respond to a ping within `timeoutMs`. */
+/**
+ * A client that has been silent for `intervalMs`, which may be infinite, must respond to a ping within `timeoutMs`.
+ * Pings are sent to active clients too, and at least every `grpcPingMsMax`, which keeps proxies from timing out.
+ */
 export interface Keepalive {
   readonly intervalMs: number;
   readonly timeoutMs: number;
@@ -128,6 +131,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   recordRead(): void {
     if (this.#isReading) return;
     this.#isReading = true;
+    // Reading cannot wait, but its time must count against the budget of this event loop iteration.
     this.options.scheduler.startBudget();
     setImmediate(() => {
       this.#isReading = false;

@@ -73,6 +73,7 @@ export class Connection implements FrameSink {
       if (!(error instanceof ConnectionError)) throw error;
       this.end(error.code);
     }
+    // A client that triggers control frames, but does not read them, would fill the memory.
     if (this.#control.isFull(this.streams.count)) this.end(errorCodes.enhanceYourCalm);
     return consumed;
   }

@@ -326,12 +326,14 @@ export class Stream {
       let offset = this.#messageOffset;
       const end = Math.min(offset + left, message.length + prefix);
       left -= end - offset;
+      // This is a fast path for the loop below it, which writes any part of the prefix.
       const takesWholePrefix = offset === 0 && prefix > 0 && end >= prefix;
       if (takesWholePrefix) {
         out.writeByte(0);
         out.writeUint32(message.length);
         offset = prefix;
       } else for (; offset < Math.min(end, prefix); offset++) out.writeByte(prefixByte(message, offset));
+      // If the frame ends inside the prefix, `offset` equals `end`, and this writes nothing.
       out.writeBytes(message, offset - prefix, end - prefix);
       this.#messageOffset = end;
       if (end < message.length + prefix) break;

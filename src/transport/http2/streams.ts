@@ -6,11 +6,19 @@
  *
  * A *window* is the number of DATA bytes that the receiver still allows. Each direction has one per stream and one for
  * the whole connection. This side *refills* its receive windows with WINDOW_UPDATE, and slows a client by not doing so:
- * - A stream's window is refilled as its handler consumes the bytes, unless its request is an *upload* that waits for
- *   memory (docs/internals/uploads.md). While any upload waits, the connection is *throttled*: streams start smaller.
  * - The connection's window is refilled as bytes arrive, unless too many are waiting to be processed.
+ * - A stream's window is refilled as its handler consumes the bytes. A large request message is an *upload*, and gets
+ *   no refill until memory is *reserved* for all of it (docs/internals/uploads.md). While any upload waits for that,
+ *   the connection is *throttled*, which makes the windows of its streams smaller:
+ *
+ *                               starts with   is refilled to
+ *       normally                128 KiB       128 KiB
+ *       while throttled         1 KiB         16 KiB, the largest message that needs no reservation
+ *       a waiting upload                      (no refill)
+ *       a reserved upload                     the rest of its message if that is more, up to 1 MiB
  *
  * Frames that cause work but carry no request data are counted as *idle frames*, of which `FloodLimiter` allows few.
+ * It also limits *rapid resets*: requests that the client cancels before their response has begun.
  */
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import {
@@ -102,7 +110,7 @@ export class Streams implements StreamOwner {
       this.#onTrailers(stream, headers, endStream);
     } else if (id > this.#lastUsedId) {
       this.#onRequest(headers, id, endStream);
-    } else if (!endStream || headers.hasPseudoFields) {
+    } else if (!areTrailers(headers, endStream)) {
       throw protocolError('a stream id is used again');
     } else if (id > this.#highestResetId) {
       throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
@@ -116,7 +124,8 @@ export class Streams implements StreamOwner {
     const length = to - from;
     // A padded frame begins with a byte that gives the length of the padding at its end. `padding` counts both.
     const padded = (frameFlags & flags.padded) !== 0;
-    const padding = padded ? 1 + (from < to ? (chunk[from] as number) : length) : 0;
+    if (padded && length === 0) throw protocolError('padding is longer than its frame');
+    const padding = padded ? 1 + (chunk[from] as number) : 0;
     if (padding > length) throw protocolError('padding is longer than its frame');
     // The connection's window counts the frame even if its stream is closed.
     this.#receiveWindow -= length;
@@ -201,7 +210,8 @@ export class Streams implements StreamOwner {
    * full window of a message for which there is no memory. Closing the connection's window instead would also stop the
    * uploads that must finish first, and all other requests.
    *
-   * SETTINGS is sent even if nothing changes: `UploadAccount.suspend` calls this to make a stalled client respond.
+   * SETTINGS is sent even if nothing changes. A stalled client gets no reservation until it sends something
+   * (`UploadAccount.suspend`), and one that is still running shows that by acknowledging this frame.
    */
   setThrottled(isThrottled: boolean): void {
     if (this.ended) return;
@@ -323,7 +333,7 @@ export class Streams implements StreamOwner {
   #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
     if (stream.remoteEnded) {
       this.#onStreamError(stream, errorCodes.streamClosed);
-    } else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0) {
+    } else if (!areTrailers(headers, endStream) || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0) {
       this.#onStreamError(stream, errorCodes.protocol);
     } else {
       this.#endRemote(stream);
@@ -334,51 +344,6 @@ export class Streams implements StreamOwner {
     stream.remoteEnded = true;
     if (stream.localEnded) this.#remove(stream, 'completed');
     else stream.handler?.onHalfClose();
-  }
-
-  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
-  addBacklog(bytes: number): void {
-    if (this.ended) return;
-    this.#backlogBytes += bytes;
-    this.#refillWindow();
-  }
-
-  /**
-   * Refills the connection's window when half of it is used. This does not wait for handlers to consume the bytes, or
-   * one paused stream would stall all others. It stops only when very many bytes are unprocessed. Those of incomplete
-   * messages are not among them, because such a message needs the window to finish.
-   */
-  #refillWindow(): void {
-    if (this.#receiveWindow > connectionWindowBytes / 2) return;
-    if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
-    this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
-    this.#host.requestSend();
-    this.#receiveWindow = connectionWindowBytes;
-  }
-
-  /**
-   * The window of a stream once the client has processed all frames queued so far. It may be negative. Throttling does
-   * not lower `receiveWindow`, the limit that is enforced, because the client may send before it sees the SETTINGS.
-   */
-  #announcedWindow(stream: Stream): number {
-    return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
-  }
-
-  /** Refills the window when half of it has been consumed, unless the stream's upload has to wait. */
-  #refillStreamWindow(stream: Stream): void {
-    const { upload } = stream;
-    if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
-    // While throttled, a stream starts with `throttledStreamWindowBytes`, but is refilled to the size of a message that
-    // needs no reservation of memory. An upload with a reservation gets a larger window, to need fewer round trips.
-    const fullBytes = Math.max(
-      this.#isThrottled ? smallMessageBytesMax : streamWindowBytes,
-      Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes),
-    );
-    const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
-    if (increment < fullBytes / 2) return;
-    this.#control.queueWindowUpdate(stream.id, increment);
-    this.#host.requestSend();
-    stream.receiveWindow += increment;
   }
 
   /** Throws if the client has never opened this stream, which the RFC calls idle. Even ids belong to the server. */
@@ -404,6 +369,58 @@ export class Streams implements StreamOwner {
     this.ended = true;
     this.#host.requestSend();
   }
+
+  // Receive windows
+
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  addBacklog(bytes: number): void {
+    if (this.ended) return;
+    this.#backlogBytes += bytes;
+    this.#refillWindow();
+  }
+
+  /**
+   * Refills the connection's window when half of it is used. This does not wait for handlers to consume the bytes, or
+   * one paused stream would stall all others. It stops only when very many bytes are unprocessed. An incomplete message
+   * needs the window to finish, so handlers report its bytes as consumed at once, and they do not count here.
+   */
+  #refillWindow(): void {
+    if (this.#receiveWindow > connectionWindowBytes / 2) return;
+    if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
+    this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
+    this.#host.requestSend();
+    this.#receiveWindow = connectionWindowBytes;
+  }
+
+  /**
+   * The window of a stream once the client has processed all frames queued so far. It may be negative. Throttling does
+   * not lower `receiveWindow`, the limit that is enforced, because the client may send before it sees the SETTINGS.
+   * For a new stream of a throttled connection, for example, 1 KiB is announced and 128 KiB are enforced.
+   */
+  #announcedWindow(stream: Stream): number {
+    return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
+  }
+
+  /** Refills the window when half of it has been consumed, unless the stream's upload has to wait. */
+  #refillStreamWindow(stream: Stream): void {
+    const { upload } = stream;
+    if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
+    const ordinaryBytes = this.#isThrottled ? smallMessageBytesMax : streamWindowBytes;
+    // An upload with a reservation gets a larger window, to need fewer round trips.
+    const reservedBytes = Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes);
+    const fullBytes = Math.max(ordinaryBytes, reservedBytes);
+    // What the client may still send, plus what the handler has yet to consume, must not exceed `fullBytes`.
+    const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
+    if (increment < fullBytes / 2) return;
+    this.#control.queueWindowUpdate(stream.id, increment);
+    this.#host.requestSend();
+    stream.receiveWindow += increment;
+  }
+}
+
+/** Trailers end the stream, and lack the pseudo-header fields, such as `:path`, that a `wellFormed` request has. */
+function areTrailers(headers: RequestHeaders, endStream: boolean): boolean {
+  return endStream && !headers.hasPseudoFields;
 }
 
 /** Checks an open stream after a DATA frame has been charged to it. Returns an error code, or `noError`. */

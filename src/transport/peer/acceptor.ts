@@ -1,12 +1,18 @@
 /**
- * Accepts connections on the peer port. Anything can connect there, so a dialer earns trust in the steps of
- * `#handshake`: it must name this cluster, then present its member's secret, and then turn out to be the process that
- * this member reaches at that member's address. Each data directory has its own secret, which the other members learn
- * on first contact (`handshake/secrets.ts`). A *cluster file*, if used, has the cluster's addresses and credentials.
+ * Accepts connections on the peer port. Anything can connect there, so a dialer earns trust in three stages:
  *
- * The last step *confirms* its boot. A clone of a member has the same secret, but lacks what the original has
- * acknowledged since the copy. Until its boot is confirmed, a dialer therefore has no effect on Raft, and is not
- * recorded (docs/decisions/0069-clones.md).
+ *     stage          the dialer                                          it may then
+ *     identified     names this cluster, and itself as a member          ask whether we have seen it (a *boot query*)
+ *     authenticated  presents its member's secret                        fetch our status, or report disk damage
+ *     confirmed      is the process that we reach at the member's URL    send Raft's messages and snapshots
+ *
+ * Each data directory has its own secret, which the other members learn on first contact (`handshake/secrets.ts`). A
+ * *cluster file*, if used, has the cluster's addresses and credentials.
+ *
+ * The last stage keeps out *clones*: processes that run on a copy of a member's directory. A clone has the same secret,
+ * but lacks what the original has acknowledged since the copy (docs/decisions/0069-clones.md). If the original is
+ * connected, `#rejectSecondProcess` rejects the clone. Otherwise the clone waits for a confirmation, and meanwhile has
+ * no effect on Raft, and its boot is not recorded.
  *
  * The dialer's first frame, its *hello*, states the connection's purpose (see `handshake/hello.ts`). Most purposes are
  * one request and one response. For Raft's messages, each member has one lasting connection. A new one replaces the
@@ -85,7 +91,11 @@ interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
 }
 
-/** Two processes on one directory overlap for fewer ping intervals than this: the older one notices and exits. */
+/**
+ * A second process counts as a clone once it has run beside the original for this many ping intervals. A shorter
+ * overlap may be a restart on the same directory, where the older process exits when it notices the takeover
+ * (`storage/datadir/ownership.ts`).
+ */
 const duplicatePings = 3;
 
 /** Totals for one member since the start. */
@@ -102,8 +112,8 @@ export class Acceptor {
   readonly #servers: Server[] = [];
   readonly #tlsNegotiator: TlsNegotiator;
   readonly #channels = new Set<Channel>();
-  /** New connections may evict these. They include the unconfirmed ones. */
-  readonly #unauthenticated = new Set<Channel>();
+  /** Connections that are not authenticated or, for Raft's traffic, not confirmed. New ones may evict them. */
+  readonly #evictable = new Set<Channel>();
   /** Connections that wait for their boot to be confirmed. */
   readonly #unconfirmed = new Map<Channel, { readonly hello: Hello; readonly resume: () => void }>();
   readonly #incoming = new Map<MemberId, IncomingConnection>();
@@ -181,24 +191,24 @@ export class Acceptor {
 
   /**
    * Connections that never authenticate could use up the limit, and lock the members out. So at the limit, a new one
-   * evicts the oldest that is unauthenticated, if possible from its own host.
+   * evicts the oldest in `#evictable`, if possible from its own host.
    */
   #onConnection(socket: Socket): void {
     if (this.#closed) return void socket.destroy();
     const channel = new Channel(socket);
-    const sameHost = [...this.#unauthenticated].filter(({ host }) => host === channel.host);
+    const sameHost = [...this.#evictable].filter(({ host }) => host === channel.host);
     if (sameHost.length >= unauthenticatedPeersPerAddressMax || this.#channels.size >= peerConnectionsMax) {
-      const [oldest] = sameHost.length > 0 ? sameHost : this.#unauthenticated;
+      const [oldest] = sameHost.length > 0 ? sameHost : this.#evictable;
       if (oldest === undefined) return void socket.destroy();
       oldest.destroy('evicted by a newer connection');
       this.#channels.delete(oldest);
-      this.#unauthenticated.delete(oldest);
+      this.#evictable.delete(oldest);
     }
     this.#channels.add(channel);
-    this.#unauthenticated.add(channel);
+    this.#evictable.add(channel);
     void channel.closed.then(() => {
       this.#channels.delete(channel);
-      this.#unauthenticated.delete(channel);
+      this.#evictable.delete(channel);
     });
     const timer = setTimeout(() => channel.destroy('handshake timed out'), this.#context.timings.handshakeMs);
     void this.#handshake(channel, socket).finally(() => clearTimeout(timer));
@@ -213,25 +223,20 @@ export class Acceptor {
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
 
-    // 2. Check who it says it is. A dialer over TLS has a certificate of this cluster, so it is worth dialing back even
-    // if it is rejected. A newcomer may find its cluster there (`onDialed`), and a member for whose address the dialer
-    // expects another (`wrongTarget`) may learn that it was replaced.
-    const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
-    if (mayDialBack) this.#options.onDialed?.(hello.url);
-    const rejection =
-      checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkBootQuery(hello);
-    if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onHandshakeFailed(hello);
-    if (rejection?.reason === 'busy') return this.#rejectSecondProcess(channel, hello, rejection);
+    // 2. Identify it.
+    const rejection = this.#identify(socket, hello);
+    const isSecondProcess = rejection?.reason === 'busy';
+    if (isSecondProcess) return this.#rejectSecondProcess(channel, hello, rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
 
-    // 3. Prove this member's secret, without which the dialer does not reveal its own. This cannot wait for step 5,
-    // because two members that have just started would each wait to confirm the other.
+    // 3. Prove this member's secret, without which the dialer does not reveal its own. The dialer needs this response
+    // to confirm our boot. If it were sent only to confirmed boots, two new boots would wait for each other forever.
     this.#sendHello(channel, hello);
     // A boot query (`ask`) changes nothing, and usually comes from a member without data, which has no secret yet.
     if (hello.purpose === 'ask') return this.#serveBootQuery(channel, hello.member);
 
-    // 4. Check the dialer's secret. If it has rejected our hello instead, it closes the connection without a reason.
-    // This member can then learn the reason, such as its own removal, only by dialing back.
+    // 4. Authenticate it. If it has rejected our hello instead, it closes the connection without a reason. This member
+    // can then learn the reason, such as its own removal, only by dialing back.
     const authFailure = await authenticateDialer(channel, hello.member, this.#context);
     if (channel.closeReason !== undefined && isPeerUrl(hello.url)) this.#events.onHandshakeFailed(hello);
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
@@ -240,9 +245,24 @@ export class Acceptor {
 
     // 5. Serve it. Raft traffic first needs a confirmed boot, and outlasts the handshake, so it is not awaited.
     if (hello.purpose === 'messages' || hello.purpose === 'snapshot') return void this.#serveRaft(channel, hello);
-    this.#unauthenticated.delete(channel);
+    this.#evictable.delete(channel);
     // Two purposes remain: a request for this member's status (`look`), and a report of corrupt files (`damage`).
     return hello.purpose === 'look' ? this.#serveStatus(channel) : this.#serveDamageReport(channel, hello);
+  }
+
+  /**
+   * Checks who the dialer says it is. A dialer over TLS has a certificate of this cluster, so its URL is worth dialing
+   * even if its hello is rejected.
+   */
+  #identify(socket: Socket, hello: Hello): Rejection | undefined {
+    const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
+    // If this process is a newcomer, it may find its cluster at that URL.
+    if (mayDialBack) this.#options.onDialed?.(hello.url);
+    const rejection =
+      checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkBootQuery(hello);
+    // The dialer expects another member at our address, so this member may have been replaced, and can ask it.
+    if (rejection?.reason === 'wrongTarget' && mayDialBack) this.#events.onHandshakeFailed(hello);
+    return rejection;
   }
 
   /** Returns the hello in a connection's first frame. If there is none, it reports the connection as rejected. */
@@ -264,6 +284,9 @@ export class Acceptor {
    * old connection has yet to time out, so it is only told to try again (`busy`). But if the old connection keeps
    * answering pings, the two run side by side, and this one is a clone. It would take the member's place at the next
    * restart, with outdated data, so it is then rejected for good (S6).
+   *
+   * For example, a process first connects at 10 s, and the original still answers a ping that was sent at 14 s. At that
+   * process's next attempt, `Duplicates.overlapMs` is 4 s.
    */
   #rejectSecondProcess(channel: Channel, hello: Hello, busy: Rejection): void {
     const { member } = hello;
@@ -273,7 +296,8 @@ export class Acceptor {
     // Processes are told apart by their random boot token, which is 0 if none was sent.
     if (original !== undefined && duplicates !== undefined && hello.token !== 0n) {
       // Only a pong proves that the original still runs. It may stop before the next regular ping, so send one now.
-      if (duplicates.add(hello)) original.channel.ping();
+      const isFirstAttempt = duplicates.add(hello);
+      if (isFirstAttempt) original.channel.ping();
       if (duplicates.overlapMs(hello) >= duplicatePings * this.#context.timings.pingMs) {
         const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
         rejection = newRejection('staleBoot', `${cause}; delete the copy`);
@@ -321,7 +345,7 @@ export class Acceptor {
     const rejection = await this.#recordBoot(hello);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     if (channel.closeReason !== undefined) return;
-    this.#unauthenticated.delete(channel);
+    this.#evictable.delete(channel);
     if (hello.purpose === 'messages') this.#receiveMessages(channel, hello);
     else await this.#receiveSnapshot(channel, hello);
   }
@@ -334,7 +358,7 @@ export class Acceptor {
   /**
    * Makes this member dial back, and resolves when that confirms the boot or the connection has ended.
    * That usually takes one handshake, during which the dialer's data stays in the socket, so that nothing is lost. If
-   * it takes longer than a ping interval, messages are dropped from then on, and a snapshot is rejected.
+   * it takes longer than a ping interval, messages are dropped until the confirmation, and a snapshot is rejected.
    */
   async #waitForConfirmation(channel: Channel, hello: Hello): Promise<void> {
     const { pingMs, connectMs } = this.#context.timings;
@@ -358,7 +382,8 @@ export class Acceptor {
 
   /**
    * Drops the messages of an unconfirmed boot. It may be the real member behind a link that works in one direction
-   * only, which the node can diagnose only from its health reports. So these pass, without what a clone could falsify.
+   * only, which the node can diagnose only from its health reports. So these pass, but only with the fields about
+   * the links. The others describe the sender's data, disk and clock, and a clone's would be taken for the member's.
    * The connection ends once another process turns out to be the member, and the next handshake says why.
    */
   #receiveHealthReports(channel: Channel, hello: Hello): void {
@@ -373,7 +398,10 @@ export class Acceptor {
     });
   }
 
-  /** Persists the member's boot before reading messages, then validates again: a newer boot may have connected. */
+  /**
+   * Dialing has recorded the boot in memory, but its write may be pending or have failed. So this waits until it is on
+   * disk, and then validates again, because a newer boot may have connected meanwhile.
+   */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
     return (await recordBoot(this.#context, hello)) ?? checkDialer(hello, this.#context.local);
   }

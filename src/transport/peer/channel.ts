@@ -181,6 +181,7 @@ export class Channel {
   #requestAcknowledgement(): void {
     if (!this.#window.needsPing) return;
     const nowMs = performance.now();
+    // `write` calls this method again, so the ping must be recorded first.
     this.#window.recordPing(nowMs);
     this.write('ping', (writer) => writer.f64(nowMs));
   }

@@ -64,7 +64,7 @@ export type DialResult =
 export interface DialEvents {
   /** The connection is open; the handshake follows. */
   onConnected?(): void;
-  /** The member has authenticated itself. It accepts the connection only after the returned promise has resolved. */
+  /** The dialed member has authenticated itself. Step 3 waits for the promise, so it cannot accept us before that. */
   onAuthenticated?(): Promise<void>;
   /** Also called if another URL then succeeds. */
   onRejected?(rejected: DialRejection): void;
@@ -73,7 +73,8 @@ export interface DialEvents {
 /**
  * Dials a member at each of its known URLs in turn. If it has moved, it can be reached only at the URL that it
  * advertised when it connected to us. But a clone advertises its own URL too, so such a URL is dialed only if there is
- * no sign of the member at the known ones. `signal` aborts at once.
+ * no sign of the member at the known ones. `signal` aborts at once. Except for a boot query, a success also updates
+ * the advertised and the last reached URL in `peer`.
  */
 export async function dial(
   context: PeerContext,

@@ -8,8 +8,15 @@
  *
  * When the cluster's CA is replaced, connections with the old certificates are closed after a few seconds. A lost
  * message would leave a forwarded write without a response, and a broken connection makes a follower suspect its
- * leader. So the link *moves* before that: it dials a successor, empties the old connection, and continues on the new
- * one.
+ * leader. So the link *moves* before that to a new connection, the *successor*:
+ *
+ *     step                                                 `#channel`  messages
+ *     1. The successor is dialed.                          the old     are sent as usual
+ *     2. It authenticates, and the old one is emptied.     the old     are held back (`#isHoldingBack`)
+ *     3. Its handshake ends, and the peer closes the old.  the new     are sent again
+ *
+ * If the successor fails, the link returns to step 1. If the old connection closes before step 3, `#channel` is
+ * undefined until then.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
@@ -23,7 +30,7 @@ import { Outbox } from './outbox.ts';
 import { steadyClockMs } from './steady-clock.ts';
 import { backoffMs } from './timings.ts';
 
-/** How often the socket is refilled in one event loop iteration. */
+/** A fast link would accept megabytes in one event loop iteration, and delay other work. This limits its refills. */
 const drainsPerIterationMax = 2;
 
 /** For scheduling a microtask, which costs less than `process.nextTick`. */
@@ -63,8 +70,8 @@ export class Link {
   readonly #running: Promise<void>;
   #channel: Channel | undefined;
   #isFlushPending = false;
-  /** Set during the last round trip of a move, when messages wait for the new connection. */
-  #isPaused = false;
+  /** Step 2 of a move. The outbox was emptied when it began, so none of the messages in it is partly sent. */
+  #isHoldingBack = false;
   /** Drain events in this event loop iteration. */
   #drains = 0;
   #failures = 0;
@@ -131,7 +138,10 @@ export class Link {
     this.#flush();
   };
 
-  /** Skips the backoff, because the peer has just connected to us and advertised its URL. */
+  /**
+   * Ends the backoff, because the peer has just connected to us and advertised its URL. An attempt that is still
+   * connecting, perhaps to an outdated address, is aborted, and the next follows after the shortest backoff.
+   */
   retryNow(): void {
     this.#failures = 0;
     this.#retryAbort?.abort();
@@ -149,7 +159,7 @@ export class Link {
     await this.#running;
   }
 
-  /** Refills the socket a few times per event loop iteration, because a fast link would accept megabytes. */
+  /** Refills the socket, or leaves that to the next event loop iteration. */
   #onDrain(): void {
     if (this.#outbox.messages === 0) return;
     if (this.#drains++ === 0) {
@@ -163,7 +173,7 @@ export class Link {
 
   #flush(): void {
     const channel = this.#channel;
-    if (channel === undefined || this.#isPaused) return;
+    if (channel === undefined || this.#isHoldingBack) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
     const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
@@ -201,12 +211,14 @@ export class Link {
   /** Sends on the connection until it is closed, or returns the one that has replaced it. */
   async #runConnection({ channel, url, remoteHello }: Connection): Promise<Connection | undefined> {
     if (this.#stop.signal.aborted) return void channel.destroy('stopped');
-    if (this.#channel === undefined) this.#connectedAtMs = performance.now();
+    // In a move, the link stays up. `#onClosed` will ignore the replaced connection, so its bytes are counted here.
+    const replaced = this.#channel;
+    if (replaced === undefined) this.#connectedAtMs = performance.now();
+    else this.#earlierBytes += replaced.sentBytes;
     this.#connectionCount++;
-    this.#earlierBytes += this.#channel?.sentBytes ?? 0;
     this.#channel = channel;
     this.#remoteHello = remoteHello;
-    this.#isPaused = false;
+    this.#isHoldingBack = false;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
     channel.onRoundTrip = this.#events.onRoundTrip;
     channel.onDrain = () => this.#onDrain();
@@ -223,7 +235,7 @@ export class Link {
     // Wait until the connection closes, or either side stops trusting the other's certificate, which starts a move.
     const closed = channel.closed.then(() => this.#onClosed(channel));
     await Promise.race([closed, channel.distrusted, redial.promise]);
-    const successor = await this.#dialSuccessor(channel);
+    const successor = await this.#moveUnlessClosed(channel);
     if (successor === undefined) await closed;
     // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the acceptor
     // would report the link as lost. So this only makes sure that it does not outlast its successor.
@@ -231,19 +243,22 @@ export class Link {
     return successor;
   }
 
-  /** Dials the connection that replaces `channel`. Returns undefined if `channel` closes before that succeeds. */
-  async #dialSuccessor(channel: Channel): Promise<Connection | undefined> {
+  /**
+   * Dials a successor for as long as `channel` is open, and returns undefined once it is closed. An attempt that is
+   * under way then is completed, and may still return a successor.
+   */
+  async #moveUnlessClosed(channel: Channel): Promise<Connection | undefined> {
     // When the handshake completes, the acceptor discards what it has not read from the old connection. So just before
     // that, send all queued messages there, hold back new ones, and wait until all have been read.
     const onAuthenticated = (): Promise<void> => {
       if (channel.closeReason === undefined) channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
-      this.#isPaused = true;
+      this.#isHoldingBack = true;
       return channel.delivered();
     };
     while (channel.closeReason === undefined) {
       const result = await this.#dial(this.#stop.signal, { onAuthenticated });
       if (result.type === 'open') return result;
-      this.#isPaused = false;
+      this.#isHoldingBack = false;
       this.#flush();
       if (channel.closeReason === undefined) await this.#backoff();
     }
@@ -256,7 +271,7 @@ export class Link {
     this.#remoteHello = undefined;
     // The first queued message may be partly sent, and the next connection could not complete it. Those that a move has
     // held back are whole, and are kept.
-    if (!this.#isPaused) this.#droppedMessages += this.#outbox.clear();
+    if (!this.#isHoldingBack) this.#droppedMessages += this.#outbox.clear();
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight
     // loop.
     if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;

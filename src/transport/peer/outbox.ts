@@ -75,7 +75,8 @@ class Lane {
       return batch.isDivisible ? seal(batch) : batch;
     }
     const fragment = batch.fragmenter.next(fragmentBytes) as FrameBytes;
-    this.bytes -= batch.bytes - batch.fragmenter.remainingBytes;
+    const dequeuedBytes = batch.bytes - batch.fragmenter.remainingBytes;
+    this.bytes -= dequeuedBytes;
     batch.bytes = batch.fragmenter.remainingBytes;
     if (batch.bytes === 0) this.#remove(batch);
     return { ...fragment, isBulk: true };
@@ -134,7 +135,7 @@ export class Outbox {
     return lane.push(message);
   }
 
-  /** Dequeues `bytesMax`, urgent messages first, with at most `bulkBytesMax` of bulk ones. Both round up to frames. */
+  /** Dequeues `bytesMax`, urgent messages first, and up to `bulkBytesMax` of bulk ones. One frame may exceed either. */
   take(bytesMax: number, bulkBytesMax = bytesMax): readonly FrameBytes[] {
     const frames: FrameBytes[] = [];
     for (let bytes = 0, bulkBytes = 0; bytes < bytesMax;) {

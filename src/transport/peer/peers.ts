@@ -7,6 +7,11 @@
  * Members remember each other's boots. One that returns with an emptied directory, or an old copy of it, could
  * contradict its earlier votes. So its peers reject its handshake, and it must exit, as a removed member must. Such a
  * rejection is *fatal*. Until `start`, this member's boot is 0, and it exchanges only boot queries (`boot-query.ts`).
+ *
+ * A peer is *listed* if it is in this member's member list. That list may be behind: if ours has version 4, a member
+ * that was added in version 5 is missing, and may be the leader from which we must catch up. So a member that connects
+ * with a newer list becomes an *unlisted* peer, and is dialed at the URL that it advertises. Once our list has reached
+ * version 5, that member is either listed or dropped.
  */
 
 import { setMaxListeners } from 'node:events';
@@ -20,7 +25,13 @@ import type { MemberId } from '../../core/raft/entry.ts';
 import type { SnapshotHeader } from '../../core/raft/message.ts';
 import type { RecordOrPack } from '../../core/store/backend.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
-import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
+import {
+  Acceptor,
+  type AcceptorEvents,
+  type AcceptorOptions,
+  type IncomingCounters,
+  type MessageEvents,
+} from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
 import { queryUntilDecided, type StartDecision } from './boot-query.ts';
 import { type DialRejection, dial, type KnownBoots, type PeerContext } from './dial.ts';
@@ -82,6 +93,7 @@ export interface PeerCounters {
   readonly incoming: IncomingCounters;
 }
 
+/** Each unlisted peer gets a link on its own claim to be a member, so their number is limited. */
 const unlistedPeersMax = 16;
 
 export class Peers implements PeersPort {
@@ -104,15 +116,12 @@ export class Peers implements PeersPort {
   #endpoints = new Map<MemberId, PeerEndpoints>();
   /** As given to `setPeers`. */
   #listed: readonly PeerAddress[] = [];
-  /**
-   * Members that have connected with a newer member list, and are missing from ours. They are dialed at their
-   * advertised URL, or this member could never catch up from them.
-   */
+  /** Each has the version of the member list with which it connected. */
   readonly #unlisted = new Map<MemberId, PeerAddress & { readonly membershipVersion: number }>();
 
   constructor(options: PeersOptions) {
     this.#options = options;
-    const { clusterId, member, knownBoots, events } = options;
+    const { knownBoots, events } = options;
     const timings = options.timings ?? defaultTimings;
     this.#logThrottle = new LogThrottle(timings.logIntervalMs);
     this.#resolver = {
@@ -122,8 +131,25 @@ export class Peers implements PeersPort {
         if (this.#logThrottle.tryAcquire(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
       },
     };
-    const local: HandshakeContext = {
+    this.#context = {
+      local: this.#createHandshakeContext(),
+      knownBoots,
+      secrets: options.secrets,
+      claimedUrls: (peer) => this.#acceptor.claimedUrls(peer),
+      timings,
+      tls: options.tls,
+    };
+    this.#acceptor = new Acceptor(this.#context, options, this.#createAcceptorEvents());
+    this.setPeers(options.peers);
+  }
+
+  /** Its functions are first called in a handshake, when `#acceptor` exists. */
+  #createHandshakeContext(): HandshakeContext {
+    const options = this.#options;
+    const { clusterId, member, knownBoots } = options;
+    return {
       clusterId,
+      // `answerInquiry` is given if, and only if, this member runs with a cluster file.
       hasClusterFile: options.answerInquiry !== undefined,
       self: member,
       // Set by `start`.
@@ -142,30 +168,25 @@ export class Peers implements PeersPort {
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
       reachedUrl: (peer) => this.#endpoints.get(peer)?.reachedUrl,
     };
-    this.#context = {
-      local,
-      knownBoots,
-      secrets: options.secrets,
-      claimedUrls: (peer) => this.#acceptor.claimedUrls(peer),
-      timings,
-      tls: options.tls,
-    };
-    this.#acceptor = new Acceptor(this.#context, options, {
+  }
+
+  #createAcceptorEvents(): AcceptorEvents {
+    const { events } = this.#options;
+    return {
       onDiskDamage: (from) => this.onDiskDamage(from),
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
       onLinkUp: (hello) => {
-        this.#dialBack(hello);
+        this.#dialLinkNow(hello);
         this.#endpoints.get(hello.member)?.setAdvertisedUrl(hello.url);
       },
-      onUnconfirmed: (hello) => this.#dialBack(hello),
+      onUnconfirmed: (hello) => this.#dialLinkNow(hello),
       onStillUnconfirmed: (address, peer, text) => {
         if (this.#logThrottle.tryAcquire(`unconfirmed ${hex(peer)}`)) events.onUnconfirmedBoot?.(address, peer, text);
       },
-      onHandshakeFailed: (hello) => void this.#askDialer(hello),
+      onHandshakeFailed: (hello) => void this.#askDialerIfOutdated(hello),
       onRejected: (address, peer, rejection) =>
         this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
-    });
-    this.setPeers(options.peers);
+    };
   }
 
   /** Listens on one more address and resolves with its port (0 selects any). Before `start`, it takes no messages. */
@@ -228,7 +249,7 @@ export class Peers implements PeersPort {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }
 
-  /** Applies a new member list. Once that is as new as an unlisted peer's, it decides whether that peer stays. */
+  /** Applies a new member list. An unlisted peer stays only while its own list is newer than this one. */
   configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
     for (const [member, peer] of this.#unlisted) {
       if (peer.membershipVersion <= membershipVersion) this.#unlisted.delete(member);
@@ -236,10 +257,31 @@ export class Peers implements PeersPort {
     this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
   }
 
-  /** Dials a member that has just connected, without a backoff. Only reaching it confirms its boot (see `Acceptor`). */
-  #dialBack({ member, url, membershipVersion }: Hello): void {
-    if (!this.#endpoints.has(member)) this.#addUnlisted(member, url, membershipVersion);
-    this.#links.get(member)?.retryNow();
+  /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
+  setPeers(peers: readonly PeerAddress[]): void {
+    const unlisted = [...this.#unlisted.values()].filter(({ member }) => !peers.some((peer) => peer.member === member));
+    const all: readonly PeerAddress[] = [...peers, ...unlisted];
+    // Throws before anything has changed.
+    for (const url of all.flatMap(listUrls)) parsePeerUrl(url);
+    this.#listed = peers;
+    const previous = this.#endpoints;
+    this.#endpoints = new Map();
+    for (const peer of all) {
+      const old = previous.get(peer.member);
+      // The old endpoints, and with them the link, are kept unless the member's first URL has changed.
+      this.#endpoints.set(peer.member, old?.tryUpdate(peer) ? old : new PeerEndpoints(peer, this.#resolver, old));
+    }
+    for (const [member, link] of this.#links) {
+      const endpoints = this.#endpoints.get(member);
+      if (endpoints === link.peer) continue;
+      this.#links.delete(member);
+      void link.close();
+      const isStillPeer = endpoints !== undefined;
+      if (isStillPeer) continue;
+      this.#acceptor.drop(member);
+      this.onPeerRemoved?.(member);
+    }
+    this.#openLinks();
   }
 
   #addUnlisted(member: MemberId, url: string, membershipVersion: number): void {
@@ -248,17 +290,25 @@ export class Peers implements PeersPort {
     this.setPeers(this.#listed);
   }
 
+  /** Opens the link to a member that has just connected, without a backoff. That confirms its boot (see `Acceptor`). */
+  #dialLinkNow({ member, url, membershipVersion }: Hello): void {
+    if (!this.#endpoints.has(member)) this.#addUnlisted(member, url, membershipVersion);
+    this.#links.get(member)?.retryNow();
+  }
+
   /**
    * A member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But all
    * the addresses that it knows may be outdated. So if a process with a newer member list has dialed it in vain, it
-   * dials that one back.
+   * sends that process a boot query.
    */
-  async #askDialer({ member, url, membershipVersion }: Hello): Promise<void> {
+  async #askDialerIfOutdated({ member, url, membershipVersion }: Hello): Promise<void> {
     const { hasClusterFile, boot, info } = this.#context.local;
-    // A boot query has no challenge, so its rejection cannot prove the sender's secret, and asking is of use only if
-    // that is believed anyway. It is with a cluster file, where TLS authenticates the sender, and while this member
-    // knows no secret but its own, when it trusts any responder (`isAuthenticRejection`).
-    const mayTrust = hasClusterFile === true || this.#context.secrets()?.known.size === 1;
+    // The rejection of a boot query cannot prove its sender's secret, because the query has no challenge. Asking is
+    // therefore useful only in the two cases in which this member believes a rejection without that proof:
+    // - It has a cluster file, so TLS authenticates the sender.
+    // - It knows only its own secret, and so trusts any responder (`isAuthenticRejection`).
+    const knowsOnlyOwnSecret = (): boolean => this.#context.secrets()?.known.size === 1;
+    const mayTrust = hasClusterFile === true || knowsOnlyOwnSecret();
     if (mayTrust && boot > 0 && membershipVersion > info.membershipVersion) await this.askIfOutdated(member, url);
   }
 
@@ -304,32 +354,6 @@ export class Peers implements PeersPort {
     return sendSnapshot(this.#context, peer, header, chunks, this.#stop.signal);
   }
 
-  /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
-  setPeers(peers: readonly PeerAddress[]): void {
-    const unlisted = [...this.#unlisted.values()].filter(({ member }) => !peers.some((peer) => peer.member === member));
-    const all: readonly PeerAddress[] = [...peers, ...unlisted];
-    // Throws before anything has changed.
-    for (const url of all.flatMap(listUrls)) parsePeerUrl(url);
-    this.#listed = peers;
-    const previous = this.#endpoints;
-    this.#endpoints = new Map();
-    for (const peer of all) {
-      const old = previous.get(peer.member);
-      this.#endpoints.set(peer.member, old?.tryUpdate(peer) ? old : new PeerEndpoints(peer, this.#resolver, old));
-    }
-    for (const [member, link] of this.#links) {
-      const endpoints = this.#endpoints.get(member);
-      // A link is closed if its member has a new first URL, or has left the list.
-      if (endpoints === link.peer) continue;
-      this.#links.delete(member);
-      void link.close();
-      if (endpoints !== undefined) continue;
-      this.#acceptor.drop(member);
-      this.onPeerRemoved?.(member);
-    }
-    this.#openLinks();
-  }
-
   #openLinks(): void {
     if (this.#context.local.boot === 0 || this.#stop.signal.aborted) return;
     for (const [member, endpoints] of this.#endpoints) {
@@ -352,7 +376,10 @@ export class Peers implements PeersPort {
     });
   }
 
-  /** Anything may respond at a member's address, so a rejection is fatal only if it is authenticated (S9). */
+  /**
+   * Reports a rejection of an outgoing connection. It is *final* if the peer gave a reason that must stop this member.
+   * But anything may respond at a member's address, so it is reported as `fatal` only if it is authenticated too (S9).
+   */
   #onDialRejected(member: MemberId, { url, by, isAuthenticated, rejection }: DialRejection): void {
     const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
     const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;

@@ -187,6 +187,7 @@ export class SnapshotAcceptor {
     if (header.from !== member || header.to !== this.#self) {
       return newRejection('badMessage', 'snapshot of another member');
     }
+    // Another waiting stream may take over while this one waits, so the test is repeated.
     while (this.#current !== undefined) {
       const { from, term } = this.#current;
       const supersedes = header.term > term || (header.from === from && header.term === term);

@@ -71,7 +71,7 @@ export interface ChunkedMessage {
 
 export type UnaryResponse = Uint8Array | ChunkedMessage;
 
-/** Receives the result of a unary RPC. */
+/** Receives the result of a unary RPC, with `done(response)` or `failed(error)`. */
 export type Reply = Waiter<UnaryResponse>;
 
 /** Handles a unary RPC. It replies once, synchronously or later. Throwing fails the RPC. */

@@ -150,6 +150,7 @@ function selectAlgorithm(key: KeyObject): { readonly algorithm: AlgorithmIdentif
   if (found === undefined) {
     throw new Error(`keys of type ${type} are not supported; use a CA with an RSA, P-256, P-384, P-521 or Ed25519 key`);
   }
+  // RFC 4055 requires an explicit NULL for RSA. The other algorithms must have no parameters.
   const parameters = type === 'rsa' ? { parameters: null } : {};
   return { algorithm: new x509.AlgorithmIdentifier({ algorithm: found.oid, ...parameters }), hash: found.hash };
 }

@@ -25,7 +25,7 @@ const certificateDays = 365;
 /** Certificates that expire sooner are renewed. */
 export const renewBelowDays = 60;
 
-/** A client's certificate and key for a browser, which asks for the password. */
+/** A client's certificate and key for a browser, which asks for the password. That is fixed, and is no secret. */
 export const browserFile = 'client.p12';
 export const browserPassword = 'leasehold';
 
@@ -37,6 +37,7 @@ interface CertificateKind {
   readonly file: string;
   /** The copy of the CA certificate beside them. */
   readonly caFile: string;
+  /** A CA is named after those who connect to its port, so `clients` also issues the server's certificate. */
   readonly authority: AuthorityName;
   readonly purpose: Purpose;
 }
@@ -220,6 +221,7 @@ function issueChain(ca: Identity, caPath: string, request: CertificateRequest): 
     const intermediates: X509Certificate[] = [];
     for (const each of ca.chain) {
       const isRoot = each.checkIssued(each);
+      // `a.checkIssued(b)` says whether b issued a. The first certificate has no predecessor, and is never unrelated.
       const isUnrelated = intermediates.at(-1)?.checkIssued(each) === false;
       if (isRoot || isUnrelated) break;
       intermediates.push(each);

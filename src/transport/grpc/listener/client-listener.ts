@@ -91,7 +91,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
     this.socket.destroy();
   }
 
-  /** `nowMs` is a `performance.now()` time. */
+  /** `nowMs` is by `performance.now()`. Unless the callback sets a new timeout, the next check destroys the socket. */
   checkDeadline(nowMs: number): void {
     if (nowMs < this.#deadlineMs) return;
     const onTimeout = this.#onTimeout;

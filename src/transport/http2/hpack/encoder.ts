@@ -36,7 +36,7 @@ const literalWithoutIndexing = 0x00;
 const tableSizeZero = 0x20;
 const lengthPrefixMax = 127;
 /** The first octet and the two lengths of a literal field. */
-const literalOverheadMax = 11;
+const literalOverheadMax = 1 + 2 * 5;
 const trailersFlags = flags.endHeaders | flags.endStream;
 
 export class HpackEncoder {
@@ -98,6 +98,7 @@ export class HpackEncoder {
       fields.reduce((sum, [name, value]) => sum + name.length + value.length + literalOverheadMax, literalOverheadMax),
     );
     this.#updateTableSize(block);
+    // The index supplies only the name, `:status`, and the value follows.
     block.writeByte(literalWithoutIndexing | staticStatus200);
     writeString(block, String(status));
     for (const field of fields) writeLiteral(block, field);

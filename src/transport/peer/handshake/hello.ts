@@ -1,13 +1,13 @@
 /**
  * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster, its boot and
- * its release, and states the purpose of the connection. `validate.ts` checks the values, except for the release.
+ * its release, and states the purpose of the connection. `readHello` checks the release, `validate.ts` the rest.
  *
  *     magic · protocol varint · clusterId, member, target u64s · boot varint · token u64 · purpose u8
  *     · (1) · newestFormat varint · (1) · url, release texts · (1) · membershipVersion varint · challenge u64
  *     · proof text · (1) · earlierTokens (count varint, each u64) · (4) · clockMs varint · (1)
  *
  * The parentheses count unused fields, which are written as zero bytes. Every release expects them, because the later
- * fields are found by position. The first three are varints, of which 0 is one zero byte, and `readHello` discards all.
+ * fields are found by position. The first three are varints, in which 0 is one zero byte. `readHello` uses none.
  * Readers ignore unknown trailing fields, so adding one needs no new protocol version.
  */
 import { newestDataFormat } from '../../../base/data-format.ts';

@@ -56,8 +56,8 @@ export type BootVerdict = 'new' | 'same' | 'older';
 /**
  * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and
  * acknowledgements. Other rejections never stop a member with data, because the rejecting side may be the misconfigured
- * one. `emptyReturn` says that this member has lost its data. An emptied directory restarts the boot counter, so that
- * can be true only up to boot 1.
+ * one. `emptyReturn` says that this member has lost its data. An emptied directory has boot 0, and 1 after its first
+ * start, so a member with a higher `boot` knows that this is untrue, whatever the sender says.
  */
 export function isFatal(reason: RejectionReason, boot: number): boolean {
   return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);
@@ -89,6 +89,7 @@ export function checkAcceptor(hello: Hello, localHello: Hello, local: HandshakeC
   return localHello.purpose === 'ask' ? undefined : checkBoot(hello, local);
 }
 
+/** Checks that the hello of either side comes from another member of this cluster, and is meant for this member. */
 function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undefined {
   if (hello.clusterId !== local.clusterId) {
     const theirs = `member ${hex(hello.member)} is of cluster ${hex(hello.clusterId)}`;
@@ -101,8 +102,9 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
   if (hello.target !== local.self) {
-    // The dialer expected another member here. If it was removed long ago, all members that it knows may have been
-    // replaced, and it would never learn of its removal. So it is told that instead.
+    // The sender expected another member here. If it was removed long ago, all members that it knows may have been
+    // replaced, and it would never learn of its removal. So it is told that instead. This needs a cluster file, whose
+    // certificates authenticate us. Without one, the sender expects a proof of the other member's secret.
     const unlisted = local.hasClusterFile === true ? checkMember(hello, local) : undefined;
     if (unlisted?.reason === 'removed') return unlisted;
     const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
@@ -136,29 +138,44 @@ export const replaceMemberAdvice = 'or remove this member and add a new one (doc
 
 /**
  * Rejects a member whose directory is not the one from which it last ran (S6). If we have recorded boot 5 with token A:
- * - Boot 4 is an older copy, and so is boot 5 with token B.
- * - Boot 7 is accepted, unless its `earlierTokens` show that its boot 5 had token B. It has then *forked*: it is an
- *   older copy that has been started several times.
  *
- * The recorded boot may itself have been a clone, which lacks acknowledged writes. So the rejection's text does not say
- * which of the two directories to keep.
+ *     boot  its token for boot 5  result
+ *     0, 1                        `emptyReturn`: the directory is new
+ *     2-4                         `staleBoot`: it is an older copy
+ *     5     A                     accepted: it is the recorded process
+ *     5     B                     `staleBoot`: it is an older copy that was started until it reached that number
+ *     7     A                     accepted: the member has restarted twice
+ *     7     B                     `staleBoot`: it has *forked*, as an older copy that was started even more often
+ *
+ * A hello has the tokens of only 32 earlier boots, so a fork that lies further back is not detected.
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;
   const highestBoot = local.highestBoot(member);
-  // `earlierTokens` begins with the token of `boot - 1`, so this is the sender's token for the boot that we recorded.
+  // `earlierTokens` begins with the token of `boot - 1`. If `boot` is not above the recorded one, this finds nothing.
   const ancestorToken = hello.earlierTokens?.[boot - highestBoot - 1];
+  // `compareBoot` also returns `older` for the recorded number with another token.
   const hasForked = ancestorToken !== undefined && local.compareBoot(member, highestBoot, ancestorToken) === 'older';
   if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older') {
+    // The directory is the right one.
     return checkDuplicateProcess(hello, local);
   }
+  return rejectDirectory(hello, highestBoot, hasForked, local.reachedUrl?.(member));
+}
+
+/**
+ * Words the rejection, as in "member 8e9e was seen at start 5 (URL) and comes with start 4: its data directory is an
+ * older copy, or a clone has run in its place". The recorded boot may itself have been a clone, which lacks
+ * acknowledged writes. So the text does not say which of the two directories to keep.
+ */
+function rejectDirectory({ member, boot }: Hello, highestBoot: number, hasForked: boolean, url?: string): Rejection {
+  const isNew = boot <= 1;
   const another = 'another start of that number';
   const claimed = boot === highestBoot ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
-  const url = local.reachedUrl?.(member);
   const seen = `member ${hex(member)} was seen at start ${highestBoot}${url === undefined ? '' : ` (${url})`}`;
-  const diagnosis = `its data directory is ${boot <= 1 ? 'new' : 'an older copy'}, or a clone has run in its place`;
+  const diagnosis = `its data directory is ${isNew ? 'new' : 'an older copy'}, or a clone has run in its place`;
   const text = `${seen} and comes with ${claimed}: ${diagnosis}; see docs/BACKUPS.md#clones`;
-  return newRejection(boot <= 1 ? 'emptyReturn' : 'staleBoot', text);
+  return newRejection(isNew ? 'emptyReturn' : 'staleBoot', text);
 }
 
 /**
@@ -173,7 +190,7 @@ function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection
   return newRejection('busy', `${existing} and comes with start ${hello.boot} too: ${remedy}`);
 }
 
-/** Whether two boots of a member are the same process. A token of 0n is unknown. */
+/** Whether two boots of a member are the same process. A token of 0n means that none was sent, and matches any. */
 export function isSameBoot(one: Pick<Hello, 'boot' | 'token'>, other: Pick<Hello, 'boot' | 'token'>): boolean {
   return one.boot === other.boot && (one.token === other.token || one.token === 0n || other.token === 0n);
 }

@@ -162,7 +162,8 @@ export class FrameParser {
     if (this.#bufferedBytes < total) return undefined;
     const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
     // `#take` copies a frame that spans chunks into a buffer of its own, or into the shared one if it is a fragment.
-    const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
+    const spansChunks = first.byteLength - this.#offset < total;
+    const owned = !isFragment && (spansChunks || fillsMostOfBuffer(total, first));
     const frame = this.#take(total, isFragment);
     if (crc32(frame.subarray(lengthOffset)) !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
     const type = decodeFrameType(frame[typeOffset]);
@@ -218,4 +219,8 @@ export class FrameParser {
     this.#chunks.splice(0, used);
     return joined;
   }
+}
+
+function fillsMostOfBuffer(frameBytes: number, chunk: Buffer): boolean {
+  return 2 * frameBytes > chunk.buffer.byteLength;
 }

@@ -126,6 +126,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writeHealth(writer, message);
       return;
     default:
+      // Only an `IndexedMessage` remains, which the compiler checks.
       writeIndexed(writer, message);
   }
 }
@@ -176,6 +177,7 @@ export function decodePeerMessage(body: Buffer, owned: boolean): DecodedMessage 
   if (type === undefined) return { ok: false, reason: 'unknown message type' };
   const carriesPayloads = type === 'append' || type === 'forwardCommands';
   const reader = new ByteReader(carriesPayloads && !owned ? asBuffer(longLivedCopy(body)) : body);
+  // Skip the type's tag.
   reader.u8();
   const message = readMessage(reader, type);
   if (!reader.finished) return { ok: false, reason: `malformed ${type}` };
@@ -320,6 +322,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
 
 function readWallMs(reader: ByteReader): number {
   const wallMs = reader.varint();
+  // Skip the unused flag that `writeHealth` appends.
   if (reader.remaining > 0) reader.bool();
   return wallMs;
 }
