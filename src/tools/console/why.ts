@@ -5,7 +5,7 @@
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
 import type { HoldTimesReader } from '../../client/listing/held.ts';
-import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
+import { EventType, IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
 import type { Messages, ResponseHeader, WatchResponse } from '../../proto/generated/messages.ts';
 import { explain, type Replayed } from '../diagnosis/explain.ts';
 import type { ExplainResponse } from '../diagnosis/explain-response.ts';
@@ -72,15 +72,17 @@ export async function fetchExplanation(
   isLock: boolean,
 ): Promise<Explanation> {
   const fetchReports = (lease: bigint) => {
-    const selected = askMember(lease, currentOrigin());
-    return Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease, selected)));
+    const fromOrigin = askMember(lease, currentOrigin());
+    return Promise.all(members.map((member) => fetchReport(member, member.id === header.member_id, lease, fromOrigin)));
   };
+  // If the member that serves the page has no leader, only its own copy can be read.
   const isLocal = members.find(({ id }) => id === header.member_id)?.report?.leader === undefined;
   const replay = async (key: string, tracker: HolderTracker): Promise<Replayed> => {
     const revision = await replayHistory(key, tracker);
     const readHoldTimes = holdTimesReader(isLocal);
     return { isLocal, readValue: (other) => readValue(other, revision), readHoldTimes, readCommitTimes };
   };
+  // For a team's user, `leasectl` adds the team's namespace itself, so a suggested command omits it.
   const advise = (command: string, { name: target, token }: Suggestion): string =>
     suggest(command, { name: target && commandName(target), token, connection: connectionFlags() });
   return await explain(name, { nowMs: Date.now, fetchReports, replay, suggest: advise }, { isLock, pastMax });
@@ -103,6 +105,7 @@ type Answer = { readonly json: JsonExplainResponse; readonly receivedAtMs: numbe
 
 async function askMember(lease: bigint, origin: string): Promise<Answer> {
   try {
+    // Lease IDs are signed on the wire, whereas one that the user typed was parsed as unsigned.
     return { json: await callExplain(String(BigInt.asIntN(64, lease)), origin), receivedAtMs: Date.now() };
   } catch (error) {
     if (!(error instanceof ApiError) || error.needsSignIn || error.status === 403) throw error;
@@ -111,29 +114,33 @@ async function askMember(lease: bigint, origin: string): Promise<Answer> {
 }
 
 /**
- * Returns one member's records of a lease. It asks the member at its advertised address, unless `selected`, the answer
- * from the origin that the page uses, is already that member's. That is expected only if `hasServedStatus`: this member
- * answered the page's request for the cluster's status.
+ * Returns one member's records of a lease. There are two ways to get them: `fromOrigin`, the answer from the address
+ * that the page uses, and a request to the member's advertised address. Behind a load balancer, or from the browser's
+ * network, either may lead to another member. So an answer counts only if its header names this member.
  *
- * Behind a load balancer, or from the browser's network, any address may lead to another member. So an answer counts
- * only if its header names this member.
+ * The origin probably leads to the member that answered the page's request for the status (`hasServedStatus`). Only for
+ * that member does the second request wait for `fromOrigin`, which may make it needless.
  */
 async function fetchReport(
   member: MemberStatus,
   hasServedStatus: boolean,
   lease: bigint,
-  selected: Promise<Answer>,
+  fromOrigin: Promise<Answer>,
 ): Promise<MemberReport> {
   const isOwn = (answer: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const isAnswered = hasServedStatus && isOwn(await selected);
-  const direct = isAnswered || url === undefined ? selected : askMember(lease, new URL(url).origin);
-  const answers = await Promise.all([direct, selected]);
-  const [identity, own] = [{ id: BigInt(member.id), name: memberName(member) }, answers.find(isOwn)];
+  const isAnswered = hasServedStatus && isOwn(await fromOrigin);
+  const asksDirectly = !isAnswered && url !== undefined;
+  const [preferred, fallback] = await Promise.all([
+    asksDirectly ? askMember(lease, new URL(url).origin) : fromOrigin,
+    fromOrigin,
+  ]);
+  const identity = { id: BigInt(member.id), name: memberName(member) };
+  const own = [preferred, fallback].find(isOwn);
   if (typeof own === 'object') {
     return { ...identity, response: parseExplainResponse(own.json), receivedAtMs: own.receivedAtMs };
   }
-  if (answers[0] === 'unsupported') return { ...identity, failure: 'does not support this query' };
+  if (preferred === 'unsupported') return { ...identity, failure: 'does not support this query' };
   return { ...identity, failure: member.report ? 'is unreachable from this browser' : 'is not responding' };
 }
 
@@ -209,9 +216,11 @@ export function holdTimesReader(serializable: boolean): HoldTimesReader {
 
 /** Replays the events of a key and its queue since the last compaction, and returns the current revision. */
 async function replayHistory(name: string, tracker: HolderTracker): Promise<bigint> {
-  // The range covers the key itself and its lock queue, because `0` is the character after `/`.
+  // The range covers the key itself and its lock queue, because `0` is the character after `/`. It also has keys such
+  // as `NAME-x`, which the tracker ignores.
   const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
-  for (let compactRevision = 0n; ;) {
+  let compactRevision = 0n;
+  while (true) {
     const last = await replayEvents({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
     if (last.compact_revision === undefined) return toBigInt(last.header.revision);
     // Earlier events were compacted, so start from the keys that existed at the compaction revision.
@@ -232,7 +241,7 @@ async function replayEvents(create_request: object, tracker: HolderTracker): Pro
     if (response.events === undefined) return response;
     for (const [at, { type, kv }] of response.events.entries()) {
       tracker.apply({
-        type: Number(type === 'DELETE'),
+        type: type === 'DELETE' ? EventType.DELETE : EventType.PUT,
         kv: parseKeyValue(kv),
         cause: causes[response.causes?.[at] ?? ''],
       });

@@ -7,7 +7,7 @@
  * `LeaseTimeline`. The result has these facts, and the rows of text that describe them.
  *
  * The lock `NAME` is a queue of keys `NAME/LEASE`, of which the oldest hold it. A holder's *token* is its key's create
- * revision. An ordinary key counts as its own holder, so `key === name` means that the holder is not a lock's.
+ * revision. An ordinary key counts as its own holder. Such a holder has `key === name`.
  */
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
@@ -65,6 +65,11 @@ export interface LeaseExplanation<R extends MemberReport> {
   readonly rows: readonly Row[];
 }
 
+interface ExplainedHolder<R extends MemberReport> {
+  readonly holder: TimedHolder;
+  readonly explanation: LeaseExplanation<R> | undefined;
+}
+
 type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } & (
   | { readonly type: 'lease'; readonly explanation: LeaseExplanation<R> }
   | {
@@ -73,10 +78,7 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
       readonly name: string;
       readonly job: JobInfo | undefined;
       /** Oldest first. */
-      readonly holders: readonly {
-        readonly holder: TimedHolder;
-        readonly explanation: LeaseExplanation<R> | undefined;
-      }[];
+      readonly holders: readonly ExplainedHolder<R>[];
       readonly waiting: readonly TimedWaiter[];
       readonly isLocal: boolean;
     }
@@ -84,8 +86,14 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
 );
 
 /**
- * Tries the meanings of `name` in turn: a lease ID, one key in the queue of a lock, a lock or ordinary key, and a job.
- * With `isLock`, it is never read as a lease ID. `pastMax` limits the former holders in the result.
+ * Tries the meanings of `name` in turn:
+ *
+ *     694d77aa9e38260f          a lease ID
+ *     invoice/694d77aa9e38260f  one key in the queue of the lock `invoice`
+ *     invoice                   a lock or ordinary key, or else a job
+ *
+ * With `isLock`, it is never read as a lease ID. `pastMax` limits the former holders in the result, of which the
+ * latest `pastShownMax` get rows.
  */
 export async function explain<R extends MemberReport>(
   name: string,
@@ -98,6 +106,7 @@ export async function explain<R extends MemberReport>(
     return { type: 'lease', explanation: asLease, rows: asLease.rows };
   }
   const queue = await readQueue(sources, name, pastMax);
+  // So far the name was read as an ordinary key. If that key is named after its lease, it belongs to a shorter name.
   const holdsOfExactKey = [...queue.past, ...queue.present].filter(({ key }) => key === name);
   const isKeyOfLock = holdsOfExactKey.some(({ lease }) => parseLockKey(name, lease) !== undefined);
   if (isKeyOfLock) {
@@ -111,11 +120,16 @@ export async function explain<R extends MemberReport>(
   if (queue.others.length > 0) return await explainQueue(sources, queue);
   // The user may have typed a lock's prefix, such as `invoice/`.
   if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources, { pastMax });
+  return { type: 'nothing', rows: notFoundRows(queue, asLease) };
+}
+
+/** `asLease` is the result of reading the name as a lease ID, if it has that form. */
+function notFoundRows(queue: Queue, asLease: LeaseExplanation<MemberReport> | undefined): readonly Row[] {
   // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
   const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
-  const subjects = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name`;
+  const subjects = partialRows.length > 0 ? 'no key of that name' : 'no such lease, and no key of that name';
   const notFound = queue.isLocal ? subjects : `${subjects} since the last compaction`;
-  return { type: 'nothing', rows: [...localCopyRows(queue), ...partialRows, [name, notFound]] };
+  return [...localCopyRows(queue), ...partialRows, [queue.name, notFound]];
 }
 
 async function readQueue(
@@ -129,49 +143,66 @@ async function readQueue(
   return { name, ...replayed, ...tracker.history };
 }
 
+/** Fetches the times and leases of the queue's holders, and the job that uses the lock, if any. */
 async function explainQueue<R extends MemberReport>(
   sources: Sources<R>,
   queue: Queue,
   heading: readonly Row[] = [],
 ): Promise<ExplainResult<R>> {
-  const { name, past, pastCount, present, others, isLocal } = queue;
-  const { holders: timed, waiting } = await addTimes([...past, ...present], queue.waiting, queue, () =>
-    sources.nowMs(),
-  );
-  // `timed` and `holders` have the former holders first, oldest first, and the present ones from `past.length` on.
-  const firstShown = Math.max(0, past.length - pastShownMax);
+  const { name, past, present, isLocal } = queue;
+  const timeReaders: TimeReaders = queue;
+  const timed = await addTimes([...past, ...present], queue.waiting, timeReaders, () => sources.nowMs());
+  const { waiting } = timed;
+  // The list has the former holders, oldest first, and then the present ones. The leases of the last few former holders
+  // and of the first few present ones are explained.
+  const firstPresent = past.length;
   const holders = await Promise.all(
-    timed.map(async (holder, index) => {
-      const isShown = index >= firstShown && index < past.length + explainedMax;
+    timed.holders.map(async (holder, index) => {
+      const isSelected = index >= firstPresent - pastShownMax && index < firstPresent + explainedMax;
       // The console also draws the holders that get no rows. One that waited and then expired may have died before the
       // lock passed to it. Only its lease's renewals can tell (`mayHaveBeenGone`), so that lease is explained too.
-      const isExplained = holder.lease !== 0n && (isShown || (holder.hasWaited && holder.cause === 'expired'));
+      const isExplained = holder.lease !== 0n && (isSelected || (holder.hasWaited && holder.cause === 'expired'));
       return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
     }),
   );
   const tokens = [...present, ...waiting].map(({ token }) => token);
   const job = await readJob(name, queue.readValue, tokens);
+  const details = { former: holders.slice(0, firstPresent), current: holders.slice(firstPresent), waiting, job };
+  const rows = [...localCopyRows(queue), ...heading, ...queueRows(sources, queue, details)];
+  return { type: 'key', name, job: job?.info, holders, waiting, isLocal, rows };
+}
+
+interface QueueDetails {
+  /** Oldest first. */
+  readonly former: readonly ExplainedHolder<MemberReport>[];
+  readonly current: readonly ExplainedHolder<MemberReport>[];
+  readonly waiting: readonly TimedWaiter[];
+  readonly job: Awaited<ReturnType<typeof readJob>>;
+}
+
+/** Lists the job, the current holders, the waiters, the latest former holders, and then other keys under `NAME/`. */
+function queueRows(sources: Sources<MemberReport>, queue: Queue, details: QueueDetails): readonly Row[] {
+  const { name, pastCount, isLocal } = queue;
+  const { former, current, waiting, job } = details;
   const nowMs = sources.nowMs();
   const advise: Suggest = sources.suggest?.bind(sources) ?? suggest;
-  const describe = ({ holder, explanation }: (typeof holders)[number]): readonly Row[] =>
+  const describe = ({ holder, explanation }: ExplainedHolder<MemberReport>): readonly Row[] =>
     holderRows({ ...holder, isLocal }, explanation?.nowMs ?? nowMs, explanation?.timeline, explanation?.rows);
-  const rows = [...localCopyRows(queue), ...heading];
+  const rows: Row[] = [];
   if (job !== undefined) {
     rows.push(...jobRows(job, nowMs, (command) => advise(command, { name: job.info.namespace + job.info.name })));
   }
-  rows.push(...modeRows(name, present));
-  for (const each of holders.slice(past.length)) {
-    rows.push(...describe(each), ...unlockRows(name, each.holder, job !== undefined, advise));
-  }
+  rows.push(...modeRows(name, queue.present));
+  for (const each of current) rows.push(...describe(each), ...unlockRows(name, each.holder, job !== undefined, advise));
   rows.push(...waiterRows(name, waiting, nowMs, advise), ...dataRows(queue, advise));
-  if (present.length === 0 && job === undefined) {
-    rows.push([name, isLocal || past.length > 0 ? 'no holder' : 'no holder since the last compaction']);
+  if (current.length === 0 && job === undefined) {
+    rows.push([name, isLocal || former.length > 0 ? 'no holder' : 'no holder since the last compaction']);
   }
-  const former = holders.slice(firstShown, past.length).reverse();
-  rows.push(...former.flatMap(describe));
-  if (pastCount > former.length) rows.push([name, `${pastCount - former.length} earlier holders are not shown`]);
-  rows.push(...otherKeyRows(name, others, advise));
-  return { type: 'key', name, job: job?.info, holders, waiting, isLocal, rows };
+  const shown = former.slice(-pastShownMax).reverse();
+  rows.push(...shown.flatMap(describe));
+  if (pastCount > shown.length) rows.push([name, `${pastCount - shown.length} earlier holders are not shown`]);
+  rows.push(...otherKeyRows(name, queue.others, advise));
+  return rows;
 }
 
 /**
@@ -211,8 +242,9 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
 
 /**
  * Whether a key counts as part of the queue, although it may be an application's data. A lock's key is named after its
- * lease, but stays in the queue if it is put again with another, as when an election's leader resumes. Data such as
- * `session/9f86d081884c7d65` looks the same after it was put again.
+ * lease. But a leader may *resume* its election with a new session, and put its key again with that session's lease. So
+ * a key that was put again stays in the queue if it is named like any lease ID. Data such as `session/9f86d081884c7d65`
+ * meets that rule too, once it has been updated.
  */
 function isDoubtful(name: string, { key, lease }: Waiter): boolean {
   return key !== name && mayBeData(key, lease);
@@ -235,6 +267,7 @@ function dataRows({ name, present, waiting }: Queue, advise: Suggest): readonly 
   return waiter === undefined ? [] : [[waiter.key, `blocks later requests for the lock, ${doubt}`]];
 }
 
+/** Our locks ignore these keys, but those of etcd's Go client wait for every older key under `NAME/`. */
 function otherKeyRows(name: string, others: readonly string[], advise: Suggest): readonly Row[] {
   const [oldest] = others;
   if (oldest === undefined) return [];

@@ -36,7 +36,7 @@ export interface Holder {
   /** The revisions of acquisition and release. `from` is 0 if it precedes the available history. */
   readonly from: bigint;
   readonly to: bigint | undefined;
-  /** It was not first in the queue when it entered. */
+  /** It acquired the lock at a later revision than that at which it entered the queue. */
   readonly hasWaited: boolean;
   /** Why the key was released, if known. */
   readonly cause?: DeletionCause | 'replaced' | undefined;
@@ -71,7 +71,7 @@ export class HolderTracker {
   readonly #onlyKey: string | undefined;
   readonly #past: Holder[] = [];
   #pastCount = 0;
-  /** Existing keys, in order of creation. */
+  /** Existing keys, in order of creation. A key under `NAME/` has a `from` exactly while it is in `#holders`. */
   readonly #live = new Map<string, QueueEntry>();
   /** Every existing key under `NAME/` is in one of these three. */
   readonly #holders = new Map<string, LockMode>();
@@ -94,32 +94,35 @@ export class HolderTracker {
     if (!kv) return;
     const key = decodeUtf8(kv.key);
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
-    const { createRevision: token, lease } = kv;
+    if (type === EventType.PUT) this.#put(key, kv, revision);
+    else this.#delete(key, revision, cause);
+  }
+
+  #put(key: string, { createRevision: token, modRevision, lease, value }: KeyVersion, revision: bigint): void {
     const previous = this.#live.get(key);
-    const isPut = type === EventType.PUT;
     const isUnderName = key !== this.#name;
-    const identity = isUnderName ? decodeIdentity(kv.value) : undefined;
-    const isOnlyValueChanged = isPut && previous?.lease === lease && previous.token === token;
+    const identity = isUnderName ? decodeIdentity(value) : undefined;
+    const isOnlyValueChanged = previous?.lease === lease && previous.token === token;
     if (isOnlyValueChanged) {
       previous.identity = identity;
       if (isUnderName) this.#requeue(key, previous, revision);
       return;
     }
-    // A deletion or a change of the lease ends a hold. But one revision may delete a holder and then the waiters behind
-    // it. Those seem to acquire the lock at that same revision, and never held it.
-    if (previous?.from !== undefined && previous.from !== revision) {
-      this.#recordRelease({ key, ...previous, from: previous.from, to: revision, cause: isPut ? 'replaced' : cause });
-    }
-    if (isPut) {
-      // A key keeps its position if its lease changes. If it was a holder, a new hold begins.
-      const from = previous?.from === undefined ? undefined : revision;
-      const entry = { lease, token, identity, from, hasWaited: false };
-      this.#live.set(key, entry);
-      if (isUnderName && previous === undefined) this.#enqueue(key, lease, kv.modRevision > token);
-      else if (isUnderName) this.#requeue(key, entry, revision);
-    } else {
-      for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
-    }
+    // The key is new, or has another lease. In that case it keeps its position, and if it was a holder, a new hold
+    // replaces the old.
+    this.#endHold(key, revision, 'replaced');
+    const from = previous?.from === undefined ? undefined : revision;
+    const entry = { lease, token, identity, from, hasWaited: false };
+    this.#live.set(key, entry);
+    // A key from `addExisting` is new to the tracker, but may have been put several times.
+    if (isUnderName && previous === undefined) this.#enqueue(key, lease, modRevision > token);
+    else if (isUnderName) this.#requeue(key, entry, revision);
+    this.#updateHolders(revision);
+  }
+
+  #delete(key: string, revision: bigint, cause: DeletionCause | undefined): void {
+    this.#endHold(key, revision, cause);
+    for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     this.#updateHolders(revision);
   }
 
@@ -146,12 +149,16 @@ export class HolderTracker {
   }
 
   /**
-   * Whether a key belongs to the queue depends on its lease, and on whether it was put more than once (`parseLockKey`).
-   * So a further put can take a key out of the queue, or add it at the position of its create revision.
+   * Handles a further put of a key, which can change whether it belongs to the queue (`parseLockKey`). A lock's key is
+   * named after its lease. But a leader that resumes puts its key again with a new lease, and must keep its place, so
+   * after a second put it suffices that the name looks like a lease ID. For `NAME/694d77aa9e38260f`, for example:
+   * - If it was created with another lease, a second put adds it to the queue, at the position of its create revision.
+   * - If it was created with the lease 694d77aa9e38260f, a put without a lease takes it out.
    */
   #requeue(key: string, entry: QueueEntry, revision: bigint): void {
     const mode = this.#modeOf(key, entry.lease, true);
-    const [isInQueue, wasInQueue] = [mode !== undefined, !this.#others.has(key)];
+    const isInQueue = mode !== undefined;
+    const wasInQueue = !this.#others.has(key);
     if (isInQueue === wasInQueue) return;
     for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
     const isYounger = (other: string): boolean => (this.#live.get(other) as QueueEntry).token > entry.token;
@@ -171,10 +178,16 @@ export class HolderTracker {
     this.#updateHolders(revision);
   }
 
-  #recordRelease(holder: Holder): void {
-    if (this.#onlyKey !== undefined && holder.key !== this.#onlyKey) return;
+  /** Records the key as a former holder, if it holds the lock. */
+  #endHold(key: string, revision: bigint, cause: Holder['cause']): void {
+    const entry = this.#live.get(key);
+    if (entry?.from === undefined) return;
+    // A hold that begins and ends at one revision never existed. For example, a revision may delete a holder and then
+    // the waiter behind it, which seems to acquire the lock in between.
+    if (entry.from === revision) return;
+    if (this.#onlyKey !== undefined && key !== this.#onlyKey) return;
     this.#pastCount++;
-    this.#past.push(holder);
+    this.#past.push({ key, ...entry, from: entry.from, to: revision, cause });
     if (this.#past.length > this.#pastMax) this.#past.shift();
   }
 
@@ -187,7 +200,7 @@ export class HolderTracker {
     if (own !== undefined) own.from ??= revision;
     for (const [key, mode] of this.#waiters) {
       const waiter = this.#live.get(key) as QueueEntry;
-      const [holdersMode = mode] = this.#holders.values();
+      const holdersMode = this.#holders.values().next().value ?? mode;
       if (!joinsHolders(mode, holdersMode, this.#holders.size)) return;
       waiter.from = revision;
       waiter.hasWaited = revision > waiter.token;

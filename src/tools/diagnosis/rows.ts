@@ -1,7 +1,14 @@
 /**
  * Formats lease timelines and lock holders as the rows that `leasectl why` prints. A label that begins with spaces
- * belongs to the row above it. A holder's `from` and `to` are the revisions at which its hold began and ended, so `to`
- * is undefined for a present holder. Times named `agoMs` are ages, of which the larger is the earlier.
+ * belongs to the row above it. These are some of the rows of a former holder:
+ *
+ *     invoice/2cd531f0505221d2  held it from 20:41:07 to 20:44:01, when its lease expired
+ *       last renewed            at 20:43:51 (10.2 s ago) through n3, by 127.0.0.1:45430
+ *       holder                  web-1 pid 812
+ *
+ * A holder's `from` and `to` are the revisions at which its hold began and ended, so `to` is undefined for a present
+ * holder. `grantedAt` and `endedAt` are the times of these revisions. A timeline describes the holder's *lease*: `end`
+ * is the lease's end, and `grantedMs` its TTL. Times named `agoMs` are ages, of which the larger is the earlier.
  *
  * A holder's `identity` is the value of its key. Only this project's clients and HTTP locks set its `host`. Before such
  * a key is deleted other than by a release, the reason may be written there: `lost` (the holder could not renew in
@@ -49,7 +56,7 @@ const exactMsMax = 3_000;
 /** If the error exceeds this share of a time's age, only the latest possible time is shown. */
 const roughErrorShare = 0.1;
 
-/** Formats a time as exactly as it is known. */
+/** Formats a time as exactly as it is known. It lies between `atMs - errorMs` and `atMs`. */
 export function formatMoment({ atMs, errorMs }: Moment, nowMs: number): string {
   if (errorMs <= exactMsMax) return formatTimestamp(atMs - errorMs / 2, nowMs);
   const isRough = errorMs > roughErrorShare * (nowMs - atMs);
@@ -113,22 +120,27 @@ export function holderRows(
   leaseRows: readonly Row[] = [],
 ): Row[] {
   const { key, to } = holder;
-  const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
+  const isPresent = to === undefined;
+  const summary = isPresent
+    ? describeHold(holder, nowMs)
+    : `${describePeriod(holder, nowMs, timeline)}, ${describeEnd(holder, timeline)}`;
+  const rows: Row[] = [[key, summary]];
+  if (isPresent && timeline !== undefined) rows.push(...missedRenewalRows(key, timeline, nowMs));
+  if (holder.heldMs !== undefined) rows.push([isPresent ? '  held for' : '  lasted', formatHeld(holder)]);
+  if (timeline !== undefined && isLeaseRelevant(holder, nowMs, timeline)) {
+    // The lease's first row is its heading, which now belongs to the holder. The others are already indented.
+    rows.push(...leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]));
+  }
+  rows.push(['  token', String(holder.token)]);
   const identity = formatIdentity(holder.identity ?? {});
-  const summary =
-    to === undefined
-      ? describeHold(holder, nowMs)
-      : `${describePeriod(holder, nowMs, timeline)}, ${describeEnd(holder, timeline)}`;
-  return [
-    [key, summary],
-    ...(to === undefined && timeline !== undefined ? missedRenewalRows(key, timeline, nowMs) : []),
-    ...(holder.heldMs === undefined
-      ? []
-      : [[to === undefined ? '  held for' : '  lasted', formatHeld(holder)] as const]),
-    ...(timeline !== undefined && isLeaseRelevant(holder, nowMs, timeline) ? indented : []),
-    ['  token', String(holder.token)],
-    ...(identity === '' ? [] : [['  holder', identity] as const]),
-  ];
+  if (identity !== '') rows.push(['  holder', identity]);
+  return rows;
+}
+
+/** Returns the lease's end if that also ended the hold, by deleting its key at the revision `to`. */
+function findEndWithLease(to: Holder['to'], timeline: LeaseTimeline | undefined): LeaseEnd | undefined {
+  const end = timeline?.end;
+  return end?.revision === to ? end : undefined;
 }
 
 function missedRenewalRows(key: string, { live, freezes }: LeaseTimeline, nowMs: number): readonly Row[] {
@@ -147,18 +159,22 @@ function missedRenewalRows(key: string, { live, freezes }: LeaseTimeline, nowMs:
  */
 function isLeaseRelevant({ to, endedAt, identity = {} }: ShownHolder, nowMs: number, timeline: LeaseTimeline): boolean {
   const { end, outages } = timeline;
-  if (to === undefined || end?.revision === to) return true;
-  // The library marks its key as `lost` if it gives up. A key of the library without that mark shows no such trouble.
-  if (identity.host !== undefined && identity.lost !== true) return false;
-  const endedAgoMs = nowMs - (endedAt?.atMs ?? nowMs);
-  const hadOutageBegun = outages.some((each) => lengthMs(each) > failoverMs && each.fromAgoMs >= endedAgoMs);
+  if (to === undefined || findEndWithLease(to, timeline) !== undefined) return true;
+  // The library marks its key as `lost` if it gives up. Without that mark, its lease is taken to be unrelated, although
+  // the mark may only have failed to be written.
+  const isLibraryKey = identity.host !== undefined;
+  if (isLibraryKey && identity.lost !== true) return false;
+  const deletedAgoMs = nowMs - (endedAt?.atMs ?? nowMs);
+  const isNoLaterThanDeletion = (agoMs: number): boolean => agoMs >= deletedAgoMs;
+  const hadOutageBegun = outages.some((each) => lengthMs(each) > failoverMs && isNoLaterThanDeletion(each.fromAgoMs));
   // An expiry is related only if the renewals had stopped by the deletion, or at most `failoverMs` after it.
-  return hadOutageBegun || (end?.cause === 'expired' && aliveAgoMs(timeline) + failoverMs >= endedAgoMs);
+  return hadOutageBegun || (end?.cause === 'expired' && isNoLaterThanDeletion(aliveAgoMs(timeline) + failoverMs));
 }
 
 /**
  * The last time at which the lease's client is known to have run: its last renewal or, without a record of that, the
- * earliest time at which that renewal can have been.
+ * earliest time at which that renewal can have been. The timeline's freezes and outages are only those since about that
+ * time, so each counts in full.
  */
 function aliveAgoMs({ renewal, live, end, freezes, outages }: LeaseTimeline): number {
   if (renewal !== undefined) return renewal.agoMs;
@@ -174,9 +190,9 @@ function describeHold(holder: ShownHolder, nowMs: number): string {
 
 function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimeline | undefined): string {
   const { to } = holder;
-  const end = timeline?.end;
-  const isLeaseEnd = end !== undefined && end.revision === to && !end.predatesRecords;
-  const endedAt = isLeaseEnd ? { atMs: nowMs - end.agoMs, errorMs: 0 } : holder.endedAt;
+  const end = findEndWithLease(to, timeline);
+  const hasExactTime = end !== undefined && !end.predatesRecords;
+  const endedAt = hasExactTime ? { atMs: nowMs - end.agoMs, errorMs: 0 } : holder.endedAt;
   const until = endedAt === undefined ? `revision ${to}` : formatMoment(endedAt, nowMs);
   const verb = mayHaveBeenGone(holder, nowMs, timeline) ? 'was next in line, and could hold it' : 'held it';
   return `${verb} from ${formatGrant(holder, nowMs)} to ${until}`;
@@ -191,7 +207,9 @@ export function mayHaveBeenGone(holder: ShownHolder, nowMs: number, timeline: Le
   const { hasWaited, grantedAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
   if (!hasWaited || lost === true || maxHoldMs !== undefined) return false;
   if (cause === 'deleted' && unlockedBy === undefined) return false;
-  return timeline === undefined || grantedAt === undefined || nowMs - aliveAgoMs(timeline) <= grantedAt.atMs;
+  if (timeline === undefined || grantedAt === undefined) return true;
+  const lastAliveAtMs = nowMs - aliveAgoMs(timeline);
+  return lastAliveAtMs <= grantedAt.atMs;
 }
 
 /**
@@ -202,7 +220,7 @@ function describeEnd({ to, cause, identity = {} }: Holder, timeline: LeaseTimeli
   const { host, lost, maxHoldMs, unlockedBy } = identity;
   if (maxHoldMs !== undefined) return `when it exceeded its maximum hold time of ${formatDuration(maxHoldMs)}`;
   if (lost === true) return 'but had lost it before: an outage, a partition or a pause kept it from renewing its lease';
-  const leaseEnd = timeline?.end?.revision === to ? timeline?.end?.cause : undefined;
+  const leaseEnd = findEndWithLease(to, timeline)?.cause;
   switch (cause ?? leaseEnd) {
     case 'expired':
       return 'when its lease expired';
@@ -228,7 +246,7 @@ function formatFreeze({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatte
   return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}: lease expiry was suspended for ${formatDuration(fromAgoMs - toAgoMs)}`;
 }
 
-/** Formats a lease ID as `lease list` does. */
+/** Formats a lease ID as `lease list` does: in 16 characters, of which a minus sign is one. */
 function hex16(id: bigint): string {
   return id < 0n ? `-${(-id).toString(16).padStart(15, '0')}` : id.toString(16).padStart(16, '0');
 }

@@ -5,7 +5,10 @@
  * unreachable member contributes none. A *freeze* is a period in which an operator has suspended expiry, and an
  * *outage* is one without a leader.
  *
- * The members' clocks differ, so every time is an age in milliseconds (`agoMs`). A larger one is earlier, and 0 is now.
+ * The members' clocks differ, so every time is an age in milliseconds (`agoMs`). A larger one is earlier, and 0 is now:
+ *
+ *     14 000         12 000 to 9 000   1 000           0
+ *     last renewal   an outage         the lease ends  now
  */
 import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
@@ -132,29 +135,24 @@ export type MissingMember = { readonly name: string } & (
 export const failoverMs = 1_000;
 
 /**
- * How long a lease is assumed to outlive its last renewal at most. That is more than its TTL, because each crash of a
- * leader may add up to half of the TTL, or restart it (L7).
+ * How long a lease is assumed to outlive its last renewal at most. Each crash of a leader may add up to half of the
+ * TTL, or restart it (L7), so there is no true bound. This estimate has room for one crash of each kind.
  */
 export function survivalMsMax(ttlMs: number): number {
   return 2.5 * ttlMs + failoverMs;
 }
 
-/** Times in the result are relative to `nowMs`. */
+/** Times in the result are relative to `nowMs`. That may be omitted if no report has a `receivedAtMs`. */
 export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): LeaseTimeline {
   const received = reports.flatMap(({ response, receivedAtMs = nowMs, ...member }) =>
     response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
   );
   const responses = received.map(({ response }) => response);
 
-  // 1. Decide whether the lease still exists (`life`), or has ended (`end`).
-  const liveStates = responses.flatMap(({ life }) => life ?? []);
-  // A remaining TTL comes from the leader, and proves that the lease exists. A member without a leader reports none,
-  // and may still list a lease that has ended, so another member's record of the end takes precedence over it.
-  const withTtl = liveStates.find(({ leftMs }) => leftMs > 0n);
-  const end = withTtl === undefined ? mergeEnds(responses) : undefined;
-  const life = withTtl ?? (end === undefined ? liveStates[0] : undefined);
+  // 1. Decide whether the lease still exists, or has ended.
+  const { existing, end } = findState(responses);
   const endAgoMs = end?.agoMs ?? 0;
-  const grantedMs = end?.grantedMs ?? Number(life?.grantedMs ?? 0n);
+  const grantedMs = end?.grantedMs ?? Number(existing?.grantedMs ?? 0n);
 
   // 2. Find its last renewal or, without a record of one, the earliest time at which that can have been.
   const freezes = findFreezes(received);
@@ -166,17 +164,17 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
 
-  // 3. Select the incidents that can explain the end: those between the last renewal and the end. But a member also
-  // records a renewal that it could not serve, so an incident just before that renewal counts too.
-  const unservedMs = renewal?.isGrant === true ? 0 : failoverMs;
-  const recent: Interval = { fromAgoMs: Math.max(renewedAgoMs, endAgoMs) + unservedMs, toAgoMs: endAgoMs };
-  const isRecent = (each: Interval): boolean => each.fromAgoMs > endAgoMs && each.toAgoMs <= recent.fromAgoMs;
-  // The cause of an expiry or an anonymous revocation may have been recorded only by a member that has restarted since.
-  // For such an end, a member whose records (`remembersMs`) begin after the last renewal counts as missing.
-  const isUnexplained = end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
+  // 3. Select the incidents that can explain the end: those between the last renewal and the end.
+  const recent = findRecentInterval(renewedAgoMs, endAgoMs, renewal?.isGrant === true);
+  const isRecent = (each: Interval): boolean => overlaps(each, recent);
   const ofRenewingMember = received.find(({ name }) => name === renewal?.member)?.response;
   return {
-    live: life && { grantedMs, leftMs: Number(life.leftMs), keyCount: Number(life.keyCount), key: life.key },
+    live: existing && {
+      grantedMs,
+      leftMs: Number(existing.leftMs),
+      keyCount: Number(existing.keyCount),
+      key: existing.key,
+    },
     end,
     renewal,
     existedAgoMs: Math.max(
@@ -187,21 +185,63 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     leaderChanges: end === undefined ? [] : findLeaderChanges(reports, responses, recent),
     outages: end === undefined ? [] : outages.filter(isRecent),
     interruptions: ofRenewingMember ? findGaps(findPeriodsWithLeader(ofRenewingMember)).filter(isRecent) : [],
-    freezes: (life ?? end) === undefined ? [] : freezes.filter(isRecent),
+    freezes: (existing ?? end) === undefined ? [] : freezes.filter(isRecent),
     missing: [
       ...reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
-      ...received
-        .map(({ name, response }) => ({ name, startedAgoMs: Number(response.remembersMs) }))
-        .filter(({ startedAgoMs }) => isUnexplained && startedAgoMs < renewedAgoMs),
+      ...(mayHaveLostCause(end) ? findStartedSince(received, renewedAgoMs) : []),
     ],
     recordedMs: Math.max(0, ...responses.map(({ remembersMs }) => Number(remembersMs))),
   };
 }
 
+/** Returns at most one of the two: a member's report of the existing lease, or its end. */
+function findState(responses: readonly ExplainResponse[]): {
+  readonly existing?: NonNullable<ExplainResponse['life']> | undefined;
+  readonly end?: LeaseEnd;
+} {
+  const listings = responses.flatMap(({ life }) => life ?? []);
+  // A remaining TTL comes from the leader, and proves that the lease exists.
+  const confirmed = listings.find(({ leftMs }) => leftMs > 0n);
+  if (confirmed !== undefined) return { existing: confirmed };
+  // A member without a leader may still list a lease that has ended, so another's record of the end takes precedence.
+  const end = mergeEnds(responses);
+  return end === undefined ? { existing: listings[0] } : { end };
+}
+
 /**
- * Merges the members' records of the lease's end. A slow member applies the end later, and a restarted one replays it
- * from its log, so the earliest first-hand record gives the time. Some details, such as who revoked the lease, are
- * known to only one member.
+ * Returns the time from the last renewal to the end. A member also records a renewal that it could not serve, so an
+ * incident just before a renewal counts too.
+ */
+function findRecentInterval(renewedAgoMs: number, endAgoMs: number, isGrant: boolean): Interval {
+  // The two times may come from different members. The interval must not be reversed if the renewal seems later.
+  const earlierAgoMs = Math.max(renewedAgoMs, endAgoMs);
+  return { fromAgoMs: earlierAgoMs + (isGrant ? 0 : failoverMs), toAgoMs: endAgoMs };
+}
+
+/** Whether `one` begins before `other` ends, and does not end before `other` begins. */
+function overlaps(one: Interval, other: Interval): boolean {
+  return one.fromAgoMs > other.toAgoMs && one.toAgoMs <= other.fromAgoMs;
+}
+
+/**
+ * An emptied lease, or a revocation by a known client, explains itself. The cause of an expiry or an anonymous
+ * revocation may have been recorded only by a member that has restarted since.
+ */
+function mayHaveLostCause(end: LeaseEnd | undefined): boolean {
+  return end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
+}
+
+/** A member's `remembersMs` is its uptime. It has no earlier records. */
+function findStartedSince(received: readonly SuccessfulReport[], agoMs: number): readonly MissingMember[] {
+  return received
+    .map(({ name, response }) => ({ name, startedAgoMs: Number(response.remembersMs) }))
+    .filter(({ startedAgoMs }) => startedAgoMs < agoMs);
+}
+
+/**
+ * Merges the members' records of the lease's end. A slow member applies the end later, and one that has restarted since
+ * replays it from its log (`predatesRecords`). So the time comes from the earliest record that was not replayed, if
+ * there is one. Some details, such as who revoked the lease, are known to only one member.
  */
 function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined {
   const ends = responses.flatMap(({ end, remembersMs }) =>
@@ -242,15 +282,17 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
 }
 
 /**
- * Goes back from `agoMs` until `leaseMs` have passed outside the `suspensions`, which are oldest first. For example, 10
- * s before now, with a freeze from 8 s to 3 s ago, is 15 s ago.
+ * Goes back from `agoMs` until `leaseMs` have passed outside the `suspensions`, which are oldest first. For example,
+ * going back 10 s from now, with a freeze from 8 s to 3 s ago, ends 15 s ago.
  */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
-  // From the newest on, each suspension that the result `ms` reaches moves it back by its part before `agoMs`.
-  return suspensions.reduceRight(
-    (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),
-    agoMs + leaseMs,
-  );
+  let resultAgoMs = agoMs + leaseMs;
+  for (const { fromAgoMs, toAgoMs } of suspensions.toReversed()) {
+    const isReached = toAgoMs <= resultAgoMs;
+    // Only the part of a suspension that precedes `agoMs` counts.
+    if (isReached) resultAgoMs += Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs));
+  }
+  return resultAgoMs;
 }
 
 /** A renewal before `earliestAgoMs` belongs to an earlier lease with the same ID, and is ignored. */
@@ -273,7 +315,7 @@ function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: n
   });
   // A client that switched members has left an older record on the previous one.
   const [last] = renewals.sort((a, b) => a.agoMs - b.agoMs);
-  return (last?.agoMs ?? 0) <= earliestAgoMs ? last : undefined;
+  return last !== undefined && last.agoMs <= earliestAgoMs ? last : undefined;
 }
 
 export function lengthMs({ fromAgoMs, toAgoMs }: Interval): number {
