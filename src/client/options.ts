@@ -131,6 +131,7 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
 /** Checks the names of the options, and decides which cluster they mean. */
 function applyEnvironment(given: ClusterFileOptions | undefined, env: NodeJS.ProcessEnv): ClusterFileOptions {
   const { [chaosEndpointsVariable]: chaos, [clusterFileVariable]: clusterFile, LEASEHOLD_ENDPOINTS: list } = env;
+  // `??` would also replace null, which the check must reject.
   const options = given === undefined ? {} : given;
   checkCall(`new Client({ ${clientOptions} })`, [options]);
   if (chaos) return confineToChaosCluster(options, chaos.split(','));

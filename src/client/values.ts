@@ -38,7 +38,7 @@ export function ttlSeconds(ttl: Duration): bigint {
 
 const int64Max = 2n ** 63n - 1n;
 
-/** Checks a revision, version or limit: at least 0, and within 63 bits. `name` is its name in errors. */
+/** Checks a revision, version or limit: a signed 64-bit integer, at least 0. `name` is its name in errors. */
 export function checkNonNegativeInt64(value: bigint, name: string): bigint {
   if (typeof value !== 'bigint') {
     throw invalidArgument(`${name} ${String(value)} is a ${typeof value}; use a bigint (7n)`);

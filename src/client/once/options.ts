@@ -219,12 +219,12 @@ export function parseScheduleRequest(name: string, options: ScheduleOptions): Sc
   if (!(attempts >= 1 && Math.floor(attempts) === attempts)) {
     reject(`attempts is ${attempts}, not a whole number from 1`);
   }
+  // JSON cannot store Infinity, so `catchUp` and `attempts` are stored as the largest safe integer instead.
   const catchUpMs =
     catchUp === undefined ? undefined : catchUp === Infinity ? Number.MAX_SAFE_INTEGER : durationMs(catchUp, 'catchUp');
   const job = parseJob(name, options, reject);
   const timeoutMs = parseTimeoutMs(options.timeout);
   if (timeoutMs === 0) reject('timeout must be positive');
-  // JSON cannot store Infinity.
   const rules = { catchUpMs, attempts: Math.min(attempts, Number.MAX_SAFE_INTEGER) };
   return { ...job, ...rules, cron: parseCron(cron, timeZone, reject), timeoutMs, options };
 }

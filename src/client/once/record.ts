@@ -115,24 +115,25 @@ export class RecordStore {
     const success = [{ key: this.#key }, this.#queue, { key: this.#scheduleKey }, ...archiveKeys].map(toRangeOp);
     const sent = readClocks(clock);
     const response = await calls.call('txn', { success, withClocks: true }, { kind: 'read' }, settings);
-    const [[kv] = [], queueKvs = [], [scheduleKv] = [], ...archiveKvs] = response.responses.map(
+    const [[recordKv] = [], queueKvs = [], [scheduleKv] = [], ...archiveKvs] = response.responses.map(
       ({ responseRange }) => responseRange?.kvs ?? [],
     );
     const lockTokens = queueKvs.filter((each) => isCandidate(this.#queue, each)).map((each) => each.createRevision);
-    const record = kv && decodeJobRecord(kv.value, lockTokens);
-    if (kv !== undefined && record === undefined) throw noRecordError(kv.key);
+    // A run that is recorded as running, but whose token no longer has the lock, is decoded as lost.
+    const record = recordKv && decodeJobRecord(recordKv.value, lockTokens);
+    if (recordKv !== undefined && record === undefined) throw noRecordError(recordKv.key);
     const value = scheduleKv === undefined ? noSchedule : decodeScheduleValue(scheduleKv.value);
     if (value === undefined) throw noRecordError(this.#scheduleKey);
     const [clocksMs, recoveryMs] = [response.clocksMs.map(Number), Number(response.recoveryTimeMs)];
     const wasRecovered =
-      [kv, scheduleKv].some((each) => each !== undefined && each.createRevision <= response.recoveryRevision) &&
+      [recordKv, scheduleKv].some((each) => each !== undefined && each.createRevision <= response.recoveryRevision) &&
       recoveryMs <= clusterTimeMs(clocksMs, clock.wallMs()) + recoveryAheadMsMax;
     return {
       ...value,
       revision: getHeader(response).revision,
       record,
       scheduleRevision: scheduleKv?.modRevision ?? 0n,
-      modRevision: kv?.modRevision ?? 0n,
+      modRevision: recordKv?.modRevision ?? 0n,
       archived: archiveKvs.flat().map((each) => this.#decodeArchived(each)),
       isLocked: lockTokens.length > 0,
       recoveredMs: wasRecovered ? recoveryMs : 0,
@@ -198,13 +199,14 @@ export class RecordStore {
 
   /** Resolves to whether the key existed. */
   async deleteSchedule(settings: CallSettings, metadata: CallPlan['metadata']): Promise<boolean> {
+    // A retry after a lost response would find no key, and report that none existed.
     const plan = { kind: 'once', metadata } as const;
     return (await this.#context.calls.call('deleteRange', { key: this.#scheduleKey }, plan, settings)).deleted > 0n;
   }
 
   /**
    * Returns the operations that add an occurrence to the archive. They also delete the archive's oldest key, if that is
-   * older than `archiveMs`.
+   * older than `archiveMs` and is not the key being put.
    */
   async archiveOps({ occurrence, ...state }: NamedOccurrence, settings: CallSettings): Promise<Ops> {
     const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });

@@ -2,6 +2,15 @@
  * Runs a job for `client.once` or `client.schedule`, after start.ts has taken the job's lock and recorded the start in
  * the job's record (../listing/jobs.ts). It calls the job, records the result, and releases the lock. The result is
  * `lost` if the lock ended before the job did, because another run may then have overlapped with this one.
+ *
+ *     the job   the lock   recorded result   the caller gets
+ *     returns   is held    succeeded         the job's value
+ *     throws    is held    failed            the job's error
+ *     returns   was lost   lost              the error of the loss
+ *     throws    was lost   lost              the job's error
+ *
+ * The result goes into the record twice: as `lastRun`, and into the entry of its occurrence. That entry is the last of
+ * the list `named` if the caller has named the occurrence, such as `migration-42`, and otherwise `period`.
  */
 
 import { checkOnRead, onAbort } from '../abort.ts';
@@ -33,6 +42,17 @@ export interface Started {
 
 type FinishedRun = Omit<JobRunMessage, 'name'>;
 
+/** How the call of a job has ended. */
+interface JobEnd {
+  readonly outcome: PromiseSettledResult<unknown>;
+  /** The reason of `stop`, if it had aborted by then. A later abort is not why the job has failed. */
+  readonly stopReason: unknown;
+  readonly duration: number;
+}
+
+/** `refused` means that the record has changed since the start, or that the write's guard has failed. */
+type WriteResult = 'written' | 'refused' | Error;
+
 /** The error of a run that outlasts the `grace` of `Schedule.close`. control.ts recognizes it in the record. */
 export const stoppedText = 'the run was stopped, because its schedule was closed';
 const errorLengthMax = 200;
@@ -56,35 +76,35 @@ export class StartedRun {
     const { held, record } = this.#started;
     const { name, maxHoldMs, subject } = this.#request;
     const start = readClocks(this.#context.clock);
+    // After `maxHold`, the lock is lost, and this stops waiting for the job, which may go on running.
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
     const [outcome] = await Promise.allSettled([held.withinMaxHold(() => this.#call(job, stop))]);
     let loss = held.held() ? undefined : lostError(held.signal);
-    const stopped: unknown = stop?.reason;
+    const stopReason: unknown = stop?.reason;
     held.stopMaxHold();
-    const duration = Math.round(elapsedMs(this.#context.clock, start));
-    const finished = (): FinishedRun => {
-      const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
-      const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
-      const error = result === 'succeeded' ? undefined : describeError(loss ?? stopped ?? thrown);
-      return { ...record.lastRun, result, error, ...stderrOf(thrown), duration };
-    };
-    // Any result but `lost` is recorded on condition that the cluster still has the lock.
-    let problem = await this.#record(finished(), loss === undefined ? guardOf(held) : undefined);
-    if (problem === 'refused' && loss === undefined) {
-      // An operator may have removed the lock unnoticed during the run, which is then lost. Or only its lease has
-      // ended, after the job had finished, and the result stands. `release` rejects with `not_held` in the first case.
+    const end: JobEnd = { outcome, stopReason, duration: Math.round(elapsedMs(this.#context.clock, start)) };
+
+    // The lock may be gone without this process knowing. So the write requires that the cluster still has it.
+    const guard = loss === undefined ? guardOf(held) : undefined;
+    let write = await this.#record(finishedRun(record.lastRun, end, loss), guard);
+    if (write === 'refused' && loss === undefined) {
+      // Releasing the lock shows why. It rejects with `not_held` if the key is gone although its lease lasts: someone
+      // has removed the lock, perhaps during the run, which is therefore lost. Otherwise the lease has ended after the
+      // job did, or the record has changed, and the result stands.
       loss = await held.release().then(
         () => undefined,
         (error) => (hasCode(error, 'not_held') ? error : undefined),
       );
-      problem = await this.#record(finished());
+      // No lock is left for a guard. The write still requires an unchanged record, so it replaces no later run.
+      write = await this.#record(finishedRun(record.lastRun, end, loss));
     }
     await held[Symbol.asyncDispose]();
-    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finished() });
+
+    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finishedRun(record.lastRun, end, loss) });
     if (outcome.status === 'rejected') throw outcome.reason;
     if (loss !== undefined) throw lostDuringCallbackError(loss);
-    if (problem !== undefined) {
-      const cause = problem === 'refused' ? 'its record has changed' : problem.message;
+    if (write !== 'written') {
+      const cause = write === 'refused' ? 'its record has changed' : write.message;
       warn(`${subject} succeeded, but could not record that, so it may be repeated as a failure is: ${cause}`);
     }
     return outcome.value;
@@ -106,10 +126,9 @@ export class StartedRun {
 
   /**
    * Writes the result to the record. During an outage it retries while the lock is held, but only for one TTL, because
-   * the job can run nowhere until the lock is released. Resolves to undefined if it has written, to `refused` if the
-   * record has changed or `guard` has failed, and otherwise to the error.
+   * the job can run nowhere until the lock is released. Never rejects.
    */
-  async #record(lastRun: JobRun, guard?: Guard): Promise<Error | 'refused' | undefined> {
+  async #record(lastRun: JobRun, guard?: Guard): Promise<WriteResult> {
     const { held, record, modRevision, isNamed } = this.#started;
     const { subject } = this.#request;
     const { period, named } = record;
@@ -124,7 +143,7 @@ export class StartedRun {
       error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
     const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
     return await retryOutages(this.#context, { subject, signal: held.signal, shouldRetry }, write).then(
-      (written) => (written === undefined ? 'refused' : undefined),
+      (written) => (written === undefined ? 'refused' : 'written'),
       (error: Error) => error,
     );
   }
@@ -134,6 +153,15 @@ export class StartedRun {
 export function isInOwnRun(context: ClientContext, name: string): boolean {
   const queue = queueRange(jobLockName(name), context.namespace);
   return enclosingScopes().some((scope) => scope.context === context && isDirectlyUnder(queue, scope.key));
+}
+
+/** Adds the result to the run that was recorded at the start. `loss` is the error with which the lock was lost. */
+function finishedRun(started: JobRun, { outcome, stopReason, duration }: JobEnd, loss: Error | undefined): FinishedRun {
+  const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
+  const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
+  // A loss or a stop aborts the job's signal, so it says more than the error that the job throws in response.
+  const error = result === 'succeeded' ? undefined : describeError(loss ?? stopReason ?? thrown);
+  return { ...started, result, error, ...stderrOf(thrown), duration };
 }
 
 /** The condition that the lock is held. Unlike `held.guard`, this does not throw once the lock is lost. */

@@ -3,13 +3,22 @@
  * the same schedule, and none of them leads. What is still to be done is stored in the job's keys (../listing/jobs.ts),
  * so that any instance can do it. Each repeats these steps (`#step`):
  *
- * 1. Look at its copy of the keys, which watches keep up to date (mirror.ts), and find its *position*: the time after
- *    which the job continues (position.ts).
- * 2. Make a *plan* of what the job needs next (plan.ts): a run, a write to the schedule's key, or nothing yet. Such a
- *    write records, for example, that times were missed.
- * 3. Wait for its *turn*, a short delay that is longer for a busy or failing instance (turns.ts). If another instance
- *    is first, the keys change, which ends the wait.
+ * 1. Look at its copy of the keys, which watches keep up to date (mirror.ts), and derive its `Position` (position.ts).
+ *    That has the keys (`state`), the cluster's time (`nowMs`), the expression that applies (`cron`), and the time
+ *    after which the job continues (`afterMs`).
+ * 2. Make a *plan* of what the job needs next (plan.ts). For an hourly job that has run 10:00:
+ *
+ *        idle     It is 10:30, so there is nothing to do until 11:00.
+ *        run      It is 11:00, so that time is to run.
+ *        store    It is 13:10, so the schedule's key must first record that 11:00 and 12:00 were missed.
+ *        locked   There is *work*, that is, a run or a store, but a run still holds the job's lock.
+ *
+ * 3. Wait for its *turn* at the work, a short delay that is longer for a busy or failing instance (turns.ts). If
+ *    another instance is first, the keys change, which ends the wait.
  * 4. Read the keys, because the copy may be late, and do the work if it is still needed (`#work`).
+ *
+ * The expression that applies is normally the instance's own. After a deploy that changes it, the stored expression
+ * may still have a time to run, which would be lost if it were replaced. So it applies until that time has run.
  *
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
@@ -51,6 +60,11 @@ export interface CloseOptions {
 
 /** The delay before the next step after an error that only an operator can remedy, such as a missing permission. */
 const stuckMs = 60_000;
+/** A job whose position lies further in the future was timed by a wrong clock. position.ts uses the same bound. */
+const aheadMsMax = overdueMs;
+
+/** `unneeded`: a read has shown that the copy was late. `lostRace`: another instance was quicker to write. */
+type WorkResult = 'done' | 'unneeded' | 'lostRace';
 
 /** A job that runs at the times of a cron expression, until it is closed. Created by `client.schedule`. */
 export class Schedule implements AsyncDisposable {
@@ -64,8 +78,9 @@ export class Schedule implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #stopRun = new AbortController();
   readonly #mirror: JobMirror;
+  /** Remembers how far the job has got, in case its keys are deleted or restored from a backup. */
   readonly #positions: PositionTracker;
-  /** How this instance's runs have ended. From that and the job's record, `standingOf` derives its next turn. */
+  /** How this instance's runs of this job have ended. */
   readonly #ownRuns: OwnRuns = {};
   /** Resolves when `#loop` has ended. */
   #done: Promise<void> | undefined;
@@ -74,7 +89,7 @@ export class Schedule implements AsyncDisposable {
   /** The work for which this instance is waiting for its turn. */
   #waiting: { readonly id: string; readonly turn: Turn } | undefined;
   /** The consecutive steps that have failed, or lost a race. The delay before the next step grows with it. */
-  #polls = 0;
+  #setbacks = 0;
 
   private constructor(parts: ScheduleParts, request: ScheduleRequest, job: Job<unknown>) {
     this.#parts = parts;
@@ -128,8 +143,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stores this instance's expression and `attempts`, unless the cluster has them. The stored expression may still have
-   * a time to run, which would be lost if it were replaced now. In that case it stays, and a later step replaces it.
+   * Stores the expression that applies and this instance's `attempts`, unless the cluster has them. If an earlier
+   * expression still applies, `cron` is that one, so it stays, and a later step stores this instance's own.
    */
   async #register(signal: AbortSignal): Promise<void> {
     const { catchUpMs, attempts } = this.#request;
@@ -167,7 +182,7 @@ export class Schedule implements AsyncDisposable {
         if (isTransient(error)) recordRetry(context, this.#request.subject, error);
         else if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
         isStuck ||= !isTransient(error);
-        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(context.clock, this.#polls++) : stuckMs);
+        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(context.clock, this.#setbacks++) : stuckMs);
         this.#mirror.invalidate();
       }
     }
@@ -180,18 +195,20 @@ export class Schedule implements AsyncDisposable {
     const plan = planNext(position, this.#request);
     if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position);
     if (plan.type === 'idle') {
-      [this.#waiting, this.#polls] = [undefined, 0];
+      [this.#waiting, this.#setbacks] = [undefined, 0];
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
     const turn = this.#turnFor(plan, position);
     const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
     let hasLostRace = false;
     const work = async (): Promise<void> => {
-      hasLostRace = !(await this.#work(idOf(plan)));
+      hasLostRace = (await this.#work(idOf(plan))) === 'lostRace';
     };
+    // `signal` aborts when the keys change or the plan expires, and `take` then stops waiting for the turn. Once the
+    // turn has come, `take` ignores the signal. So a run goes on although it changes the keys, and is awaited here.
     await this.#mirror.untilChange(validMs, (signal) => turn.take(signal, work));
     // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
-    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#polls++));
+    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
   }
 
   /** Any change of the keys begins a new step. The wait for the same work then continues, instead of starting again. */
@@ -199,28 +216,31 @@ export class Schedule implements AsyncDisposable {
     const id = idOf(plan);
     if (this.#waiting?.id !== id) {
       const { context, load, locks } = this.#parts;
-      const standing = standingOf(plan, position, this.#ownRuns, locks.identify({}));
+      // The turn depends on the `load` of all of this client's jobs, and on the instance's `standing` with this job:
+      // whether it made the last run, and whether the job has failed in this process or on its host.
+      const thisProcess = locks.identify({});
+      const standing = standingOf(plan, position, this.#ownRuns, thisProcess);
       this.#waiting = { id, turn: new Turn(context.clock, load, standing) };
     }
     return this.#waiting.turn;
   }
 
-  /** Does the work if a read confirms it. Resolves to false if another instance was quicker to write. */
-  async #work(id: string): Promise<boolean> {
+  /** Reads the keys, and does the work with this `id` if the job still needs it. */
+  async #work(id: string): Promise<WorkResult> {
     const { signal } = this.#stop;
     const position = await this.#read(signal);
     const plan = planNext(position, this.#request);
-    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return true;
+    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return 'unneeded';
     this.#reportLosses(plan, position);
     const isDone =
       plan.type === 'run'
         ? await this.#run(plan, position)
         : await this.#store.writeSchedule(plan.value, position.state, { signal });
     if (isDone) {
-      this.#polls = 0;
+      this.#setbacks = 0;
       this.#mirror.invalidate();
     }
-    return isDone;
+    return isDone ? 'done' : 'lostRace';
   }
 
   /**
@@ -231,7 +251,7 @@ export class Schedule implements AsyncDisposable {
   #positionFromCopy(): Position | undefined {
     const observation = this.#mirror.observe();
     const position = observation && this.#positions.advance(observation, 'copy');
-    return position && position.afterMs <= position.nowMs + overdueMs ? position : undefined;
+    return position && position.afterMs <= position.nowMs + aheadMsMax ? position : undefined;
   }
 
   /** Reads the keys and the cluster's time. */
@@ -279,7 +299,9 @@ export class Schedule implements AsyncDisposable {
   #reportLosses(plan: Work, { state }: Position): void {
     const last = state.record?.lastRun;
     // A process that has lost its lock but is alive reports that itself, and records the run's duration if it can.
-    const isLost = last?.result === 'lost' && last.duration === undefined && last.token !== this.#ownRuns.last?.token;
+    // So only a lost run without a duration counts as a crash.
+    const hasCrashed = last?.result === 'lost' && last.duration === undefined;
+    const isLost = hasCrashed && last.token !== this.#ownRuns.last?.token;
     if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
     else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
   }

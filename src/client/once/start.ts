@@ -3,9 +3,18 @@
  * decided to run an occurrence. This takes the job's lock, and records the start on condition that the keys are still
  * as they were read. So of several callers that have decided alike, only one runs the job.
  *
- * An *occurrence* is what the job runs once for. It is either a name that the caller gives, or it has a `startMs`: a
- * period of the option `every`, or a time of a cron expression. The job's *record* lists recent names in `named`, has
- * the latest period or time in `period`, and summarizes the earlier ones in `past`.
+ * An *occurrence* is what the job runs once for. It is either a name that the caller gives, or a *period*, which has a
+ * `startMs`: an interval of the option `every`, or a time of a cron expression. A start changes the job's *record*,
+ * here that of an hourly job which starts 11:00:
+ *
+ *     field     contains                 before           after
+ *     lastRun   the latest run           10:00            11:00, running
+ *     earlier   a few runs before it     09:00, 08:00     10:00, 09:00, 08:00
+ *     period    the latest period        10:00            11:00, attempt 1
+ *     past      the periods before it    08:00 to 09:00   08:00 to 10:00
+ *     named     the recent names         unchanged; the start of a name changes this instead of `period` and `past`
+ *
+ * When `named` is full, its oldest name moves to a key of its own, in the job's *archive*.
  *
  * A start can be recorded although its job never runs: the response may be lost, or the lock just after the write.
  * Others cannot tell that from a crash. The caller can (`isOwnStart`), and starts again without using up an attempt.
@@ -45,7 +54,7 @@ export interface StartRequest {
   readonly occurrence: Occurrence;
   /** How far the cluster's time is ahead of the caller's clock. */
   readonly offsetMs: number;
-  /** Set for a job with `every`: the caller's clock, corrected by the cluster (job-time.ts). */
+  /** Set for a job with `every`: the *job's time*, which is the caller's clock with a correction (job-time.ts). */
   readonly time?: JobTime | undefined;
   /** Set for a job with a cron expression. */
   readonly cron?: Cron | undefined;
@@ -55,17 +64,17 @@ export interface StartRequest {
   readonly value?: ScheduleValue | undefined;
 }
 
-/** Makes the starts of one call of `once`, or of one schedule. */
+/** Starts runs. Each call of `once`, and each schedule, has its own. */
 export class Starter {
   readonly #parts: OnceParts;
-  readonly #request: JobRequest;
+  readonly #job: JobRequest;
   readonly #store: RecordStore;
   /** The fencing tokens with which this caller may have recorded a start, although it has not run the job. */
   readonly #tokens = new Set<bigint>();
 
-  constructor(parts: OnceParts, request: JobRequest, store: RecordStore) {
+  constructor(parts: OnceParts, job: JobRequest, store: RecordStore) {
     this.#parts = parts;
-    this.#request = request;
+    this.#job = job;
     this.#store = store;
   }
 
@@ -74,9 +83,12 @@ export class Starter {
     return record !== undefined && this.#tokens.has(record.lastRun.token);
   }
 
-  /** Resolves to undefined if the lock is not free or was lost, or if the job's keys have changed. */
+  /**
+   * Resolves to undefined if the lock is not free or was lost, or if the job's keys have changed. `settings` is called
+   * before each request, so that it gives the timeout that is left.
+   */
   async start(request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
-    const { name, options } = this.#request;
+    const { name, options } = this.#job;
     const { ttl, session, label } = options;
     const lockOptions = { ttl, session, label, ...settings() };
     const held = await this.#parts.locks.acquire(
@@ -95,9 +107,10 @@ export class Starter {
   }
 
   async #record(held: Held, request: StartRequest, settings: () => CallSettings): Promise<Started | undefined> {
-    const { state, occurrence, time, value } = request;
+    const { state, occurrence, time: jobTime, value } = request;
     const { record, evicted } = await this.#nextRecord(held.token, request, settings);
     const archiveOps = evicted === undefined ? [] : await this.#store.archiveOps(evicted, settings());
+    // The write below compares the record itself. This requires that the schedule's key is unchanged too.
     const { compare, success } = this.#store.scheduleChange(value, state);
     const also = { compare, success: [...success, ...archiveOps] };
     this.#tokens.add(held.token);
@@ -113,8 +126,8 @@ export class Starter {
       const isUnwritten = modRevision === undefined && !mayHaveApplied;
       if (isUnwritten) {
         this.#tokens.delete(held.token);
-        // On etcd, `beginPeriod` has granted a lease for this record, which nobody will now read.
-        await time?.revokeLeases?.((lease) => lease === record.period?.lease);
+        // `beginPeriod` may have granted a lease for this record, which nobody will now read.
+        await jobTime?.revokeLeases?.((lease) => lease === record.period?.lease);
       }
     }
     if (modRevision === undefined || !held.held()) return undefined;
@@ -127,11 +140,12 @@ export class Starter {
     request: StartRequest,
     settings: () => CallSettings,
   ): Promise<{ readonly record: JobRecord; readonly evicted: NamedOccurrence | undefined }> {
-    const { state, occurrence, time, cron } = request;
+    const { state, occurrence, time: jobTime, cron } = request;
     const isOwnStart =
       state.record !== undefined && this.isOwnStart(state) && isRunOf(state.record.lastRun, occurrence);
+    // An operator can force another run of an occurrence that has succeeded. That success must stay in the record.
     const { attempt = 0, succeeded = false } = findStarted(occurrence, state) ?? {};
-    const { host = '', pid = 0, label } = this.#parts.locks.identify(this.#request.options);
+    const { host = '', pid = 0, label } = this.#parts.locks.identify(this.#job.options);
     const lastRun: JobRun = {
       occurrence: occurrence.name,
       attempt: request.attempt ?? attempt + (isOwnStart ? 0 : 1),
@@ -149,28 +163,38 @@ export class Starter {
     let evicted: NamedOccurrence | undefined;
     if (occurrence.startMs === undefined) {
       ({ named, evicted } = withNamed(named, lastRun, succeeded));
-    } else if (occurrence.startMs === period?.startMs && time === undefined) {
-      // A further attempt at the latest time. With `every`, each attempt instead records the job's time again, below.
+    } else if (occurrence.startMs !== period?.startMs) {
+      // A new period, so the latest one moves to `past`.
+      const timetable = jobTime?.everyMs ?? (cron as Cron);
+      past = withLatestPeriod(state.record, timetable);
+      period = await beginPeriod(request, lastRun, settings());
+    } else if (jobTime === undefined) {
+      // A further attempt at the latest time of a cron expression. It keeps `succeeded`, for an operator's run.
       period = { ...period, attempt: lastRun.attempt };
     } else {
-      const times = time?.everyMs ?? (cron as Cron);
-      if (occurrence.startMs !== period?.startMs) past = withLatestPeriod(state.record, times);
+      // A further attempt with `every`, which records the job's time as each start does. Only `once` makes one, and
+      // never after a success, so there is no `succeeded` to keep.
       period = await beginPeriod(request, lastRun, settings());
     }
     return { record: { lastRun, earlier: earlier.slice(0, earlierRunsMax), period, past, named }, evicted };
   }
 }
 
-/** With `every` on etcd, `time.stamp` grants a lease whose remaining TTL later shows the record's age. '0' is none. */
+/**
+ * Returns the record's `period` for a run. With `every`, later calls must find the job's time even if their clock is
+ * wrong. leasehold's members report their clocks, but the client also works with etcd, which does not. There, `stamp`
+ * grants a lease whose remaining TTL later shows how much time has passed (etcd-time.ts). The lease '0' is none.
+ */
 async function beginPeriod(request: StartRequest, run: JobRun, settings: CallSettings): Promise<PeriodRecord> {
-  const { time, state } = request;
+  const { time: jobTime, state } = request;
   const [startMs, last] = [request.occurrence.startMs as number, state.record?.period];
-  const stamp = await time?.stamp(run.host, settings);
+  const stamp = await jobTime?.stamp(run.host, settings);
   return {
     startMs,
     attempt: run.attempt,
     succeeded: false,
     ...(stamp ?? { timeMs: run.startedAt, lease: '0', clockHost: run.host }),
-    ...periodHistory(startMs, time, last),
+    // When this period was first called for, and which earlier one last succeeded.
+    ...periodHistory(startMs, jobTime, last),
   };
 }

@@ -2,7 +2,12 @@
  * An instance's membership of a group of partitions, for as long as one lease lasts (docs/decisions/0076). Every
  * instance keeps its state in a key, and watches the keys of all instances. The oldest instance also writes the *plan*
  * (plan.ts) to its key, which gives each instance its *share* of the partitions. Each plan is derived from the last, so
- * the other instances remember it in case they become the oldest.
+ * the other instances remember it in case they become the oldest. For example, with four partitions:
+ *
+ *     key of A (the oldest)   its state, and the plan { A: [0, 1], B: [2, 3] }
+ *     key of B                its state: whether it is new, and which partitions fail in it
+ *
+ * A `Member` is such a key, decoded. It is a member of the group, and has nothing to do with the cluster's members.
  *
  * A watch can miss changes without failing. So the instance also reads the keys every `checkIntervalMs`, and opens a
  * new view if that check finds a difference.
@@ -88,28 +93,40 @@ export class Membership {
     }
   }
 
-  /** Calls `#update` at each change of the view, and when a timer is due. Returns if a check finds the view stale. */
+  /**
+   * Calls `#update`, and sleeps until the first of these events. Returns if a check finds the view stale.
+   *
+   * - The view changes or fails.
+   * - The planner's wait ends (`rebalanceAtMs`).
+   * - The instance stops being new (`newUntilMs`), which its key must show.
+   * - The next check is due (`checkAtMs`).
+   */
   async #followUntilStale(view: View): Promise<void> {
     const { context, health } = this.#instance;
     const { clock } = context;
-    let changed = new AbortController();
-    const notify = async (): Promise<void> => {
-      for await (const _ of view.changes()) changed.abort(null);
+    let wakeUp = new AbortController();
+    const wakeUpAtChanges = async (): Promise<void> => {
+      for await (const _ of view.changes()) wakeUp.abort(null);
     };
-    notify().catch(() => changed.abort(null));
-    for (let checkMs = clock.monotonicMs() + checkIntervalMs; ;) {
+    wakeUpAtChanges().catch(() => wakeUp.abort(null));
+    let checkAtMs = clock.monotonicMs() + checkIntervalMs;
+    for (;;) {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
-      changed = new AbortController();
-      const planDueMs = await this.#update(view);
-      const wakeMs = Math.min(checkMs, planDueMs, this.#state.isNew ? health.newUntilMs : checkMs);
-      const delayMs = Math.ceil(wakeMs - clock.monotonicMs());
-      await withAnySignal([this.#signal, changed.signal], (either) => sleep(clock, delayMs, either));
+      // A change during the update must not be missed. It aborts this new controller, and `sleep` then returns at once.
+      wakeUp = new AbortController();
+      const rebalanceAtMs = await this.#update(view);
+      const newUntilMs = this.#state.isNew ? health.newUntilMs : Number.POSITIVE_INFINITY;
+      const delayMs = Math.ceil(Math.min(rebalanceAtMs, newUntilMs, checkAtMs) - clock.monotonicMs());
+      await withAnySignal([this.#signal, wakeUp.signal], (either) => sleep(clock, delayMs, either));
+
       const nowMs = clock.monotonicMs();
-      if (nowMs >= checkMs || (this.#state.isNew && nowMs >= health.newUntilMs)) this.#state = health.state();
-      if (nowMs < checkMs) continue;
+      const isCheckDue = nowMs >= checkAtMs;
+      const isNoLongerNew = this.#state.isNew && nowMs >= health.newUntilMs;
+      if (isCheckDue || isNoLongerNew) this.#state = health.state();
+      if (!isCheckDue) continue;
       if (!(await this.#retry(() => this.#isCurrent(view)))) return;
-      checkMs = clock.monotonicMs() + checkIntervalMs;
+      checkAtMs = clock.monotonicMs() + checkIntervalMs;
     }
   }
 
@@ -118,7 +135,6 @@ export class Membership {
    * may wait before it rebalances. Returns the monotonic time at which that wait ends, or infinity if there is none.
    */
   async #update(view: View): Promise<number> {
-    const instance = this.#instance;
     const keys = view.entries().toSorted((a, b) => Number(a.createRevision - b.createRevision));
     const members = keys.map((kv) => this.#members.getOrInsertComputed(kv, () => this.#decode(kv)));
     const ownId = instanceId(this.#session.id);
@@ -127,23 +143,37 @@ export class Membership {
     if (oldest === undefined || own === undefined) {
       throw new LeaseError('lease_lost', "the instance's key was deleted, or its lease has ended");
     }
-    if (oldest.modRevision !== this.#adoptedRevision) {
-      this.#adoptedRevision = oldest.modRevision;
-      instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
-      this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
-    }
-    // Only the oldest instance writes a plan, but all keep their planner informed, so that any can take over.
-    instance.health.observe(members.toSpliced(ownIndex, 1));
-    const nowMs = instance.context.clock.monotonicMs();
-    const candidates = instance.newcomers.selectCandidates(members, instance.plan, nowMs);
-    const { derive, dueMs } = instance.planner.next(instance.plan, candidates, nowMs);
+    if (oldest.modRevision !== this.#adoptedRevision) this.#adoptPlan(oldest, members, ownId);
+    this.#instance.health.observe(members.toSpliced(ownIndex, 1));
+    const { derive: deriveNextPlan, dueMs: rebalanceAtMs } = this.#informPlanner(members);
     // The view does not show the last write yet. Another write would compare the same old revision, and fail.
-    if (own.modRevision === this.#replacedRevision) return dueMs;
-    const value = encodeInstance(this.#state, own === oldest ? derive() : undefined);
-    // After a join, some instances must show that they are alive by writing their keys, even unchanged (newcomers.ts).
+    if (own.modRevision === this.#replacedRevision) return rebalanceAtMs;
+    const value = encodeInstance(this.#state, own === oldest ? deriveNextPlan() : undefined);
+    // An instance that joins may be the restart of one that has crashed, and whose key remains. So the few that joined
+    // just before it show that they are alive, by writing their keys even unchanged (newcomers.ts).
     const mustAnswer = findUnanswered(members).some(({ id }) => id === ownId);
     if (mustAnswer || Buffer.compare(value, own.bytes) !== 0) await this.#write(value, own);
-    return dueMs;
+    return rebalanceAtMs;
+  }
+
+  /** An instance that has just become the oldest has no plan in its key yet. The last plan then stays in force. */
+  #adoptPlan(oldest: KeyValue, members: readonly Member[], ownId: string): void {
+    const instance = this.#instance;
+    this.#adoptedRevision = oldest.modRevision;
+    instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
+    this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
+  }
+
+  /**
+   * `newcomers` and `planner` remember when each instance came or left. Every instance keeps them informed, so that it
+   * can take over the planning. Only the oldest needs the next plan, so the result has a function that derives it.
+   * While the planner waits, that plan replaces departed instances and moves failing partitions, but balances nothing.
+   */
+  #informPlanner(members: readonly Member[]): ReturnType<Planner['next']> {
+    const { context, newcomers, planner, plan } = this.#instance;
+    const nowMs = context.clock.monotonicMs();
+    const eligible = newcomers.selectCandidates(members, plan, nowMs);
+    return planner.next(plan, eligible, nowMs);
   }
 
   #decode({ keyText, bytes, createRevision, modRevision }: KeyValue): Member {
@@ -166,21 +196,23 @@ export class Membership {
 
   /**
    * Whether the view has missed nothing. The read returns any key that was written after the view's revision, and the
-   * number of keys, which reveals a deletion.
+   * number of keys, which reveals a deletion. The view can advance during the read, so both of its fields are taken
+   * before. A change that is still on its way to the view counts as missed too, which only costs a new view.
    */
   async #isCurrent({ revision, size }: View): Promise<boolean> {
     const { context, request } = this.#instance;
     const range = wireRange({ prefix: instancePrefix(request) }, context.namespace);
     const missed = { ...range, minModRevision: revision + 1n, keysOnly: true };
-    const plan = { kind: 'read', isUrgent: true } as const;
-    const { kvs, count } = await context.calls.call('range', missed, plan, { signal: this.#signal });
+    // An urgent call does not wait behind the application's reads.
+    const urgentRead = { kind: 'read', isUrgent: true } as const;
+    const { kvs, count } = await context.calls.call('range', missed, urgentRead, { signal: this.#signal });
     return kvs.length === 0 && Number(count) === size;
   }
 
   /**
    * Retries transient errors for the TTL or the client's timeout, whichever is longer, which covers any outage that the
-   * lease survives. If only its renewals succeeded, an instance would keep a share that it cannot work on. So this then
-   * rejects, and the instance leaves. There are two exceptions:
+   * lease survives. Renewals may work while other calls fail, and the instance would keep a share that it cannot work
+   * on. So after that limit this rejects, and the instance leaves. There are two exceptions:
    *
    * - An alarm affects all instances alike, so it is retried until it ends.
    * - A call that times out while the event loop is blocked says nothing about the cluster, so the limit starts again.

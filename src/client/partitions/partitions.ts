@@ -76,6 +76,7 @@ export class Partitions implements AsyncDisposable {
    */
   async close(): Promise<void> {
     this.#closed.abort(closedError('this instance'));
+    // The tasks wait for the callbacks, so a callback would wait for itself.
     if (this.#workers.isInCallback) return;
     while (this.#tasks.size > 0) await Promise.all(this.#tasks);
   }
@@ -99,6 +100,7 @@ export class Partitions implements AsyncDisposable {
     let session: Session | undefined = first;
     let lastLease = first.id;
     let lastMessage: string | undefined;
+    // Taking part never ends by itself. So every end counts as a failure, after which the loop backs off.
     const attempt = async (): Promise<'failed'> => {
       try {
         session ??= await this.#join(lastLease, { signal });
@@ -171,7 +173,8 @@ export class Partitions implements AsyncDisposable {
    */
   async #leave(session: Session, reason: unknown): Promise<void> {
     const { calls, namespace } = this.#parts.context;
-    const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), undefined);
+    const anyToken = undefined;
+    const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), anyToken);
     await Promise.allSettled([
       this.#workers.stopAll(reason),
       calls.call('txn', txn, { kind: 'repeatable', isUrgent: true }, {}),

@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isAbortOf, onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
-import type { Clock } from '../clock.ts';
+import type { Clock, Timer } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { type PartitionTraceMessage, trace, traces } from '../diagnostics.ts';
 import { formatSeconds, hasCode, invalidArgument, LeaseError } from '../errors.ts';
@@ -93,8 +93,12 @@ export class Workers {
   }
 
   /**
-   * One worker, until `signal` aborts. It takes the lock anew for each call of the callback, so that the signal of a
-   * failed call aborts, and its fencing token becomes stale.
+   * One worker. `repeatInBackground` runs these steps until `signal` aborts:
+   *
+   * 1. If the partition has failed, here or in an earlier owner, pause for `pauseMs`.
+   * 2. Take the lock, call the callback and release the lock (`attempt`). The lock is taken anew each time, so that the
+   *    signal of a failed call aborts, and its fencing token becomes stale.
+   * 3. Record the failure (`onFailure`). The callback must run until it is stopped, so every other end is one.
    *
    * A failing partition is moved to another instance. If it fails everywhere, it would move around at full speed, so
    * the backoff continues from the `failures` in earlier owners. But an instance in which no partition has been failing
@@ -102,44 +106,40 @@ export class Workers {
    */
   #work(partition: number, failures: number, session: Session, signal: AbortSignal): Promise<unknown> {
     const { context, locks, request, health } = this.#parts;
+    let skipsPause = failures > 0 && !health.hasFailed;
+    const pauseMs = (clock: Clock, failureCount: number): number =>
+      skipsPause ? 0 : backoffMs(clock, failureCount, restartMsMin, restartMsMax);
+
     let lastError: unknown;
     const report = (error: unknown): void => {
       lastError = error;
       this.#parts.report(error, partition);
     };
-    let skipsPause = failures > 0 && !health.hasFailed;
-    const pauseMs = (clock: Clock, earlier: number): number =>
-      skipsPause ? 0 : backoffMs(clock, earlier, restartMsMin, restartMsMax);
-    const onFailure = (times: number): void => health.recordFailure(partition, times, lastError);
     const call = { kind: 'lock', isTry: false, options: { session, signal, label: request.options.label } } as const;
-    const run = (): Promise<unknown> =>
+    // The lock has a single name, so `held` is a `Held`, and not the `HeldLocks` of several.
+    const callUnderLock = (): Promise<unknown> =>
       locks.run(call, lockName(request, partition), (held) => this.#call(partition, held as Held, signal, report));
-    return repeatInBackground(
-      context.clock,
-      { signal, backoffMs: pauseMs, failures, stableMs, onFailure },
-      async () => {
-        skipsPause = false;
-        await retryOutages(context, { subject: request.subject, signal }, run).catch((error) => {
-          // A lost lock is not reported, because the callback has already learned of it through its signal.
-          if (!signal.aborted && !hasCode(error, 'lease_lost') && !hasCode(error, 'not_held')) report(error);
-          else lastError = error;
-        });
-        // The callback must run until it is stopped, so every other end is a failure.
-        return 'failed';
-      },
-    );
+    const attempt = async (): Promise<'failed'> => {
+      skipsPause = false;
+      await retryOutages(context, { subject: request.subject, signal }, callUnderLock).catch((error) => {
+        lastError = error;
+        // A lost lock is not reported, because the callback has already learned of it through its signal.
+        if (!signal.aborted && !isLockLoss(error)) report(error);
+      });
+      return 'failed';
+    };
+
+    const onFailure = (failureCount: number): void => health.recordFailure(partition, failureCount, lastError);
+    return repeatInBackground(context.clock, { signal, backoffMs: pauseMs, failures, stableMs, onFailure }, attempt);
   }
 
   /** Calls the callback while the lock is held. Reports it if it throws, returns early or is slow to stop. */
   async #call(partition: number, held: Held, stop: AbortSignal, report: (error: unknown) => void): Promise<void> {
     const { context, request, callback } = this.#parts;
     const { signal } = held;
+    // `interrupt` aborts the callback's signal, and keeps the lock.
     const unsubscribe = onAbort(stop, () => held.interrupt(stop.reason));
-    let cancelReport = (): void => {};
-    const stopTiming = onAbort(signal, () => {
-      const timer = context.clock.after(slowStopMs, () => report(slowStopError()), 'background');
-      cancelReport = () => timer.cancel();
-    });
+    const cancelSlowStopReport = reportSlowStop(context.clock, signal, report);
     const message = (): PartitionTraceMessage => ({ name: request.name, partition, token: held.token });
     const work = (): unknown => this.#callbacks.run(true, callback, createContext(partition, held));
     try {
@@ -148,9 +148,26 @@ export class Workers {
     } catch (error) {
       if (!isAbortOf(signal, error)) report(error);
     } finally {
-      for (const cleanup of [unsubscribe, stopTiming, cancelReport]) cleanup();
+      unsubscribe();
+      cancelSlowStopReport();
     }
   }
+}
+
+function isLockLoss(error: unknown): boolean {
+  return hasCode(error, 'lease_lost') || hasCode(error, 'not_held');
+}
+
+/** Reports an error `slowStopMs` after the signal has aborted. Returns a function that cancels this. */
+function reportSlowStop(clock: Clock, signal: AbortSignal, report: (error: unknown) => void): () => void {
+  let timer: Timer | undefined;
+  const unsubscribe = onAbort(signal, () => {
+    timer = clock.after(slowStopMs, () => report(slowStopError()), 'background');
+  });
+  return () => {
+    unsubscribe();
+    timer?.cancel();
+  };
 }
 
 function createContext(partition: number, held: Held): PartitionContext {

@@ -90,6 +90,7 @@ const grpcNaming: Layout = {
     const belongsToOtherService = (fields.get('leaseholdid') ?? id) !== id;
     if (belongsToOtherService) return undefined;
     const addr = fields.get('addr');
+    // `Op` is the operation of etcd's endpoint manager, where 0 adds the address and 1 deletes it.
     const op = fields.get('op') ?? 0;
     if (typeof addr !== 'string' || addr === '' || op !== 0) return undefined;
     return { addr, metadata: fields.get('metadata') ?? undefined };
@@ -113,7 +114,8 @@ const goZero: Layout = {
   decode: (_service, bytes, id = '') => {
     if (id.includes('/')) return undefined;
     const addr = decodeUtf8(bytes);
-    return /^[^\s{}"]+$/.test(addr) ? { addr } : undefined;
+    const isPlainAddress = /^[^\s{}"]+$/.test(addr);
+    return isPlainAddress ? { addr } : undefined;
   },
 };
 

@@ -6,6 +6,20 @@
  *
  * Two clients may register the same key, and would overwrite each other forever. So only the first put overwrites
  * another holder, and later puts wait until the key is free. The client that started last therefore keeps the key.
+ *
+ * A `LeaseSource` hides whether the key is under a session, or under leases that are granted for it alone:
+ *
+ *     method         with leases of its own                        with a session
+ *     lease          returns the held lease, or grants a new one   returns the session's lease
+ *     put            puts the key                                  also notes its revision, for `release`
+ *     detach         stops renewing; the lease is now *former*     does nothing
+ *     owns           accepts the held lease and former ones        accepts the session's lease
+ *     onRegistered   revokes the former leases                     does nothing
+ *     release        revokes all leases, and so deletes the key    deletes the key
+ *     exhausted      is never true                                 is true once the session has ended
+ *
+ * Updates and later puts run in `repeatInBackground`. An attempt that returns `succeeded` is followed by the next at
+ * once, one that returns `failed` after a backoff, and any other result ends the loop.
  */
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
@@ -32,11 +46,10 @@ export interface RegistrationParts extends LeaseParts {
 export interface RegistrarOptions {
   /** The key may contain the lease's id, as in go-zero's layout, and then changes with each new lease. */
   readonly keyOf: (lease: bigint) => KeyLike;
-  /** Supplies a session's lease, or one lease of its own after another. It is `exhausted` if the session has ended. */
   readonly leaseSource: LeaseSource;
   /** The latest value that the application has asked for. */
   readonly desired: DesiredValue;
-  /** These two callbacks must not throw. */
+  /** These two callbacks must not throw. The end of the registration is reported as a last loss, `closed`. */
   readonly onRegistered: (revision: bigint) => void;
   readonly onLost: (reason: RegistrationLostReason) => void;
 }
@@ -79,8 +92,9 @@ export class Registrar {
   /** Resolves after the first put. If that fails, rejects and leaves no key behind. */
   async start(settings: CallSettings): Promise<void> {
     try {
+      // The first put overwrites any holder, so it meets no conflict.
       const result = await this.#put(() => true, settings);
-      if ('lease' in result) this.#loop = this.#run(result);
+      if (isRegistered(result)) this.#loop = this.#run(result);
     } catch (error) {
       void this.#options.leaseSource.release();
       throw error;
@@ -111,14 +125,17 @@ export class Registrar {
     const { closed, clock } = this.#parts.context;
     const { leaseSource, desired, onLost, onRegistered } = this.#options;
     const unsubscribe = onAbort(closed, () => this.#stop.abort());
-    for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined;) {
+    let current: RegisteredKey | undefined = first;
+    // How many times in a row the key was lost soon after its put.
+    let earlyLosses = 0;
+    while (current !== undefined) {
       const startMs = clock.monotonicMs();
       const loss = await this.#waitForLoss(current);
       this.#current = undefined;
       if (this.stopped) break;
       onLost(loss.reason);
-      failures = clock.monotonicMs() - startMs > stableMsMin ? 0 : failures + 1;
-      current = await this.#reregister(loss, failures);
+      earlyLosses = clock.monotonicMs() - startMs > stableMsMin ? 0 : earlyLosses + 1;
+      current = await this.#reregister(loss, earlyLosses);
       if (current !== undefined) onRegistered(current.revision);
     }
     unsubscribe();
@@ -160,6 +177,7 @@ export class Registrar {
       // The key cannot be watched, perhaps for lack of permission. The loss of its lease is still detected.
       this.#failure = wrapError(error);
     }
+    // The caller would take a return for a loss, so this waits until it has found one in another way.
     await new Promise<void>((resolve) => onAbort(signal, resolve));
     return { reason: 'closed' };
   }
@@ -173,11 +191,13 @@ export class Registrar {
       try {
         const put = { key, value: write.value, lease, canWrite };
         const result = await this.#options.leaseSource.put(put, { signal });
+        // The result describes the key after the put, which `canWrite` has skipped if the key was not ours.
         if (!result.exists) return { reason: 'deleted' };
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();
       } catch (cause) {
         const error = wrapError(cause);
+        // The lease has ended before a renewal has shown it, and the cluster has deleted the key with it.
         if (error.code === 'lease_not_found') return { reason: 'deleted' };
         if (!isPermanent(error)) {
           recordRetry(this.#parts.context, 'the update of a registration', error);
@@ -193,7 +213,7 @@ export class Registrar {
   }
 
   /** Puts the key again. Returns undefined if the registration is closed. */
-  async #reregister({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
+  async #reregister({ conflict }: Loss, earlyLosses: number): Promise<RegisteredKey | undefined> {
     const { context } = this.#parts;
     const { signal } = this.#stop;
     const { leaseSource } = this.#options;
@@ -203,7 +223,7 @@ export class Registrar {
       try {
         if (leaseSource.exhausted) return 'done';
         const result = await this.#put(canWrite, { signal });
-        if ('lease' in result) return result;
+        if (isRegistered(result)) return result;
         await this.#waitUntilFree(result, signal);
       } catch (error) {
         this.#failure = wrapError(error);
@@ -213,11 +233,9 @@ export class Registrar {
     };
     if (conflict !== undefined) await this.#waitUntilFree(conflict, signal);
     if (leaseSource.exhausted) return undefined;
-    const result = await repeatInBackground(
-      context.clock,
-      { signal, backoffMs, failures: failuresBefore + 1 },
-      attempt,
-    );
+    // The loss itself counts as a failure too, so that even the first attempt follows a pause.
+    const failures = earlyLosses + 1;
+    const result = await repeatInBackground(context.clock, { signal, backoffMs, failures }, attempt);
     return result === 'done' ? undefined : result;
   }
 
@@ -242,9 +260,12 @@ export class Registrar {
     } catch (cause) {
       const error = wrapError(cause);
       if (isPermanent(error)) write.onRejected(error);
-      // The end of the lease may be why the key was lost, before a renewal has shown it. A new lease is tried at once.
-      const hasOtherLease = error.code === 'lease_not_found' && leaseSource.onLeaseNotFound();
-      if (!hasOtherLease) throw cause;
+      if (error.code !== 'lease_not_found') throw cause;
+      // The key may have been lost because its lease ended, and no renewal has shown that yet. This put has then reused
+      // the dead lease, and is repeated at once with a new one. That happens only once, because the source refuses if
+      // it has just granted the lease.
+      const mayTryNewLease = leaseSource.onLeaseNotFound();
+      if (!mayTryNewLease) throw cause;
       return await this.#put(canWrite, settings);
     }
   }
@@ -259,6 +280,10 @@ export class Registrar {
       this.#failure = wrapError(error);
     }
   }
+}
+
+function isRegistered(result: RegisteredKey | Conflict): result is RegisteredKey {
+  return 'lease' in result;
 }
 
 /** Whether the cluster has rejected a value, and would do so again. */

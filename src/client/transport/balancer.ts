@@ -98,7 +98,8 @@ export class Balancer {
     endpoint.lastError = error?.message;
     this.hasReachedCluster ||= error !== undefined && isFromMember(error);
     if (this.#preferred === endpoint) this.#preferred = undefined;
-    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#recordFailure(endpoint, error);
+    const isAlreadyAvoided = endpoint.avoidedUntilMs > this.#clock.monotonicMs();
+    if (!isAlreadyAvoided) this.#recordFailure(endpoint, error);
     if (this.#current !== endpoint) return;
     this.#current = undefined;
     this.#notify();

@@ -39,12 +39,13 @@ const unsupportedCodes: readonly number[] = [
   grpcCodes.permissionDenied,
   grpcCodes.unauthenticated,
 ];
+/** A call's timeout is a `uint32` on the wire. */
 const timeoutMsMax = 2 ** 32 - 1;
 
 export class Batch implements StreamSink {
   readonly #clock: Clock;
   readonly #fallback: BatchFallback;
-  /** The calls without a result, by index. */
+  /** The calls that still wait for their result, by index. */
   readonly #pending: Map<number, BatchedCall>;
   readonly #unsubscribes: (() => void)[] = [];
   readonly #stream: BatchStream;
@@ -111,6 +112,7 @@ export class Batch implements StreamSink {
   end(failure: CallFailure | undefined): void {
     this.#timer?.cancel();
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
+    // The results of earlier batches on this stream count too.
     const hasResults = this.#stream.hasResponded;
     const isSent = hasResults || failure?.sent !== false;
     for (const { call, code, text } of this.#abandoned.splice(0)) call.reject(new CallFailure(code, text, isSent));

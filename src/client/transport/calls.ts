@@ -5,6 +5,17 @@
  * 2. `#send` retries. Reads and idempotent writes are retried until their timeout; other writes only if they are known
  *    not to have been applied. A call is *in doubt* once any of its attempts may have been applied.
  * 3. `#attempt` sends the request to the member that the `Balancer` chooses, and tells the balancer how that went.
+ *
+ * A call that times out in flight has an unknown outcome, which is worse than a definite failure. So the limits on time
+ * avoid sending late, and waiting long for one member:
+ *
+ *     when                    rule
+ *     after a permit's wait   The call fails unsent if little of its time is left (`waitForPermit`).
+ *     during an attempt       A call that can be repeated elsewhere waits `attemptMsMax` for its response to begin.
+ *     after a timeout         The member counts as failed once it has been silent for `unresponsiveMsMin`.
+ *     before a retry          The call gives up if its backoff would leave no more than `attemptMsMin`.
+ *
+ * `deadline.timeoutMs` is always the time that is left, and shrinks while the call runs.
  * Invariants: K7 (each call has its own result).
  */
 
@@ -67,7 +78,8 @@ export interface CallPlan {
   readonly onAttempt?: (inDoubt: boolean) => void;
 }
 
-interface Attempt {
+/** What all attempts of one call have in common. */
+interface ActiveCall {
   readonly plan: CallPlan;
   /** Whether the call may share a batch with others (batching-channel.ts). */
   readonly isSmall: boolean;
@@ -81,7 +93,7 @@ interface UnresponsiveTime {
   readonly untilMs: number;
 }
 
-/** How long to wait for a response to begin if another member is available. It may then use the whole timeout. */
+/** How long to wait for a response to begin if another member is available. Its end may take the whole timeout. */
 const attemptMsMax = 3_000;
 /**
  * A call with less time remaining is not retried, since the retry would probably time out in flight and turn a definite
@@ -169,6 +181,7 @@ export class Calls {
     // the last would be late. So reads are not batched while their responses are large.
     const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
     const isSmall = !expectsLarge && isSmallCall(name, request);
+    // While calls get responses, the limiter extends the default timeouts of those that wait for a permit.
     let hasResponse = true;
     try {
       return await this.#send(wire, body, { plan, isSmall, deadline });
@@ -197,12 +210,12 @@ export class Calls {
 
   /** Waits for the limiter's permit for a call, or for an operation of several. */
   async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
-    const { signal, isStrict, timeoutMs } = deadline;
+    const { signal, isStrict, timeoutMs: leftBeforeMs } = deadline;
     const hasPermit = await limiter.wait(weight, deadline);
     // A call that is sent with almost no time left would time out with an unknown outcome, so it fails unsent instead.
     // That is common with the default timeout (not `isStrict`): in an outage, the calls ahead time out and return their
     // permits just before this call's time ends. Such a call needs a quarter of the time that it had before the wait.
-    const neededMs = isStrict ? Math.min(attemptMsMin, timeoutMs / 2) : timeoutMs / 4;
+    const neededMs = isStrict ? Math.min(attemptMsMin, leftBeforeMs / 2) : leftBeforeMs / 4;
     if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
@@ -239,31 +252,36 @@ export class Calls {
     return kind === 'read' ? this.#readLimiter : this.#writeLimiter;
   }
 
-  #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, attempt: Attempt): Promise<ResponseOf<N>> {
-    const { plan, deadline } = attempt;
+  #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, call: ActiveCall): Promise<ResponseOf<N>> {
+    const { plan, deadline } = call;
     const { signal } = deadline;
     let previous: LeaseError | undefined;
-    // Returns the delay before the next attempt, or throws the call's final error.
-    const pauseMs = (cause: unknown, failures: number): number => {
-      const error = this.#toCallerError(cause, plan.kind, signal, previous?.mayHaveApplied === true);
+    // Once this is true it stays so, because `#toCallerError` passes it on to each later error.
+    let inDoubt = false;
+    // `retry` calls this after each failed attempt. It throws the call's final error, or returns the backoff.
+    const giveUpOrBackOff = (cause: unknown, failures: number): number => {
+      const error = this.#toCallerError(cause, plan.kind, signal, inDoubt);
       const leftMs = deadline.atMs - this.#clock.monotonicMs();
       // A member without a leader may delay new connections, so the time can run out before a retry is sent. The
-      // previous error then tells the caller more than this timeout does.
+      // previous error then tells the caller more than this timeout does. An unsent retry adds no doubt to it.
       const ranOutUnsent = leftMs <= attemptMsMin && !(cause instanceof CallFailure && cause.sent);
       if (ranOutUnsent && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
       previous = error;
+      inDoubt = error.mayHaveApplied;
       const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
-      const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !error.mayHaveApplied);
-      if (!shouldRetry || delayMs + attemptMsMin >= leftMs) throw mentionProcessPause(error, -leftMs);
+      const mayRetry = this.#isRetryable(error) && !(plan.kind === 'once' && inDoubt);
+      const isTooLate = delayMs + attemptMsMin >= leftMs;
+      const overdueMs = -leftMs;
+      if (!mayRetry || isTooLate) throw mentionProcessPause(error, overdueMs);
       return delayMs;
     };
-    return retry(this.#context, { signal, pauseMs }, async () =>
-      wire.decode(await this.#attempt(wire.path, body, attempt, previous?.mayHaveApplied === true)),
+    return retry(this.#context, { signal, pauseMs: giveUpOrBackOff }, async () =>
+      wire.decode(await this.#attempt(wire.path, body, call, inDoubt)),
     );
   }
 
-  async #attempt(path: string, body: Uint8Array, attempt: Attempt, inDoubt: boolean): Promise<Uint8Array> {
-    const { plan, isSmall, deadline } = attempt;
+  async #attempt(path: string, body: Uint8Array, call: ActiveCall, inDoubt: boolean): Promise<Uint8Array> {
+    const { plan, isSmall, deadline } = call;
     const { signal } = deadline;
     if (deadline.signal?.aborted === true) throw cancelledError(deadline.signal);
     const common = await this.metadata(deadline, plan.withoutLeader);
@@ -276,26 +294,24 @@ export class Calls {
     if (verifying !== undefined) await this.#awaitVerification(channel, verifying, deadline);
     if (this.#closed.aborted) throw closedError('the client');
     // A call that can be repeated on another member does not spend its whole timeout on one that is silent. So the
-    // response must begin within `timeoutMs`, and be complete within `wholeMs`.
+    // response must begin within `beginMs`, and be complete within `wholeMs`.
     const canFailOver = plan.kind !== 'once' && this.#balancer.channels.length > 1;
     const wholeMs = deadline.timeoutMs;
-    const timeoutMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
+    const beginMs = Math.min(wholeMs, canFailOver ? attemptMsMax : Number.POSITIVE_INFINITY);
     const sentMs = this.#clock.monotonicMs();
     plan.onAttempt?.(inDoubt);
     try {
-      const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal, isSmall });
-      if (this.#limiterFor(plan) === this.#readLimiter) {
-        this.#readBytes = Math.max(response.length, readBytesDecay * this.#readBytes);
-        this.#readLimiter.capacity = readsInFlightMax(this.#readBytes);
-      }
+      const response = await channel.unary(path, body, { metadata, timeoutMs: beginMs, wholeMs, signal, isSmall });
+      if (this.#limiterFor(plan) === this.#readLimiter) this.#adaptReadCapacity(response.length);
       this.#unresponsive.delete(channel);
       this.#balancer.reportSuccess(channel, plan.withoutLeader);
       return response;
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {
+        // This error only describes the member, so the call's kind does not matter. `#send` makes the caller's error.
         const error = toLeaseError(failure, 'write');
         if (failure.grpcCode === grpcCodes.unimplemented) features?.record(path, false);
-        if (error.code === 'timeout') this.#recordTimeout(channel, sentMs, timeoutMs, error);
+        if (error.code === 'timeout') this.#recordTimeout(channel, sentMs, beginMs, error);
         else {
           this.#unresponsive.delete(channel);
           this.reportError(channel, metadata, error);
@@ -305,6 +321,11 @@ export class Calls {
     }
   }
 
+  #adaptReadCapacity(responseBytes: number): void {
+    this.#readBytes = Math.max(responseBytes, readBytesDecay * this.#readBytes);
+    this.#readLimiter.capacity = readsInFlightMax(this.#readBytes);
+  }
+
   #awaitVerification(channel: Channel, verifying: Promise<void>, limit: WaitLimit): Promise<void> {
     verifying.catch((failure: CallFailure) => this.#balancer.reportFailure(channel, toLeaseError(failure, 'read')));
     return waitWithLimit(this.#clock, verifying, limit, () => `no response from ${channel.endpoint} in time`);
@@ -312,15 +333,16 @@ export class Calls {
 
   /**
    * A timeout need not be the member's fault, because the caller may have allowed very little time. So the waits are
-   * added up, and the member counts as failed once they reach `unresponsiveMsMin` without any response.
+   * added up, and the member counts as failed once they reach `unresponsiveMsMin` without any response. One attempt
+   * that was allowed that long is enough, whatever wait was measured for it.
    */
-  #recordTimeout(channel: Channel, sentMs: number, timeoutMs: number, error: LeaseError): void {
+  #recordTimeout(channel: Channel, sentMs: number, allowedMs: number, error: LeaseError): void {
     const nowMs = this.#clock.monotonicMs();
     const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
     // Concurrent calls wait during the same time, so only the part after `untilMs` is added.
     const total = { waitedMs: waitedMs + Math.max(0, nowMs - Math.max(sentMs, untilMs)), untilMs: nowMs };
     this.#unresponsive.set(channel, total);
-    if (Math.max(timeoutMs, total.waitedMs) < unresponsiveMsMin) return;
+    if (Math.max(allowedMs, total.waitedMs) < unresponsiveMsMin) return;
     this.#unresponsive.delete(channel);
     this.#balancer.reportFailure(channel, error);
   }
@@ -352,10 +374,10 @@ function isOutOfTime({ code }: LeaseError): boolean {
 }
 
 /** If a call ran out of time while this process was paused, says so in its error, which would blame the member. */
-function mentionProcessPause(error: LeaseError, lateMs: number): LeaseError {
+function mentionProcessPause(error: LeaseError, overdueMs: number): LeaseError {
   const { code, message, retryable, mayHaveApplied, cause } = error;
-  if (lateMs < lateMsMax || !isOutOfTime(error)) return error;
-  const text = `${message}; this process was paused for at least ${formatSeconds(lateMs)}`;
+  if (overdueMs < lateMsMax || !isOutOfTime(error)) return error;
+  const text = `${message}; this process was paused for at least ${formatSeconds(overdueMs)}`;
   return new LeaseError(code, text, { retryable, mayHaveApplied, cause });
 }
 

@@ -37,7 +37,7 @@ export class KnownAddresses {
 
 /**
  * Returns the grpc-js target for an endpoint. The scheme is explicit, because grpc-js would parse a host named `unix`
- * as a scheme.
+ * as a scheme. This also registers the resolver for that scheme with grpc-js.
  */
 export function channelTarget(target: string): string {
   experimental.registerResolver(scheme, EndpointResolver);

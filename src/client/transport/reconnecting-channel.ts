@@ -6,7 +6,15 @@
  *   serve, because a new one may reach another member. The old one is given up only once the new one works.
  * - `verify` checks a connection that has been quiet, before a write that cannot be repeated.
  * - The client's credentials (its certificate) change when its cluster file is replaced. A connection with the old ones
- *   is then *outdated*. `#checkCredentials` replaces it, and `#moveStreams` asks its open streams to follow.
+ *   is then *outdated*, and is replaced. `#moveStreams` then asks its open streams to follow.
+ *
+ * Members may not accept the new credentials yet, so an outdated connection is kept for as long as it is the safer one:
+ *
+ *     the outdated connection   noticed by            is replaced
+ *     works                     `#checkCredentials`   once a new connection has passed a health check
+ *     has failed                `ready`               at once
+ *     is refused                `#recordFailure`      at once
+ *     was refused earlier       `#checkCredentials`   at once
  */
 
 import { inBackground } from '../background.ts';
@@ -42,6 +50,8 @@ const slowFirstConnectMs = 1_200;
  */
 const reconnectMsMin = 50;
 const reconnectMsMax = 2_000;
+/** After this long without a new connection, the earlier trouble is over, and that time begins at its minimum. */
+const recoveredMsMin = 4 * reconnectMsMax;
 /**
  * After this long without a response, the process may have been paused, and a member, a proxy or an overdue ping may
  * have closed the connection unnoticed. It is shorter than the default timeouts of all three.
@@ -59,8 +69,8 @@ export class ReconnectingChannel implements Channel {
   /** The current connection, those being tried, and replaced ones with open calls. */
   readonly #connections = new Set<MemberConnection>();
   #current: MemberConnection;
-  /** The current connection has not been used yet, so it has not failed, and needs no health check. */
-  #isNew = true;
+  /** Whether no call or check has used the current connection. It has then not failed, and needs no health check. */
+  #isCurrentUnused = true;
   #isClosed = false;
   #checkCredentialsAtMs = 0;
   /** The open streams whose owners can reopen them with new credentials, each with its connection. */
@@ -68,7 +78,10 @@ export class ReconnectingChannel implements Channel {
   #moveTimer: Timer | undefined;
   /** When `ready` last opened a new connection, in monotonic ms, and how long the next must wait after that. */
   #reconnect = { atMs: Number.NEGATIVE_INFINITY, delayMs: 0 };
-  /** When the last request that got a response was sent. `verify` skips its health check while this is recent. */
+  /**
+   * When the last request that got a response was sent. While this is recent, the connection counts as open, and
+   * `verify` skips its health check. That holds even if the response to `ready` was that the member does not serve.
+   */
   #verified: Instant | undefined;
   /** The health check of `verify` that is in progress, which concurrent writes share. */
   #verifying: Promise<void> | undefined;
@@ -89,18 +102,27 @@ export class ReconnectingChannel implements Channel {
   /**
    * Checks the current connection, and opens further ones while the earlier ones are slow or have failed, because a
    * load balancer may have given those to a member that hangs. The first that works becomes the current one.
+   *
+   * A connection that has been used is under suspicion, and works only if it passes a health check. A new one works as
+   * soon as it is open. If its member does not serve either, the next call fails, and this runs again.
    */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
     this.#replaceIfOutdated();
-    const [old, isNew, isLearner] = [this.#current, this.#isNew, this.#learner === this.#current];
-    this.#isNew = false;
+    const old = this.#current;
+    const isUnused = this.#isCurrentUnused;
+    const isLearner = this.#learner === old;
+    this.#isCurrentUnused = false;
     this.#learner = undefined;
-    const health = isNew ? old.connect(timeoutMs, signal).then(() => true) : old.checkHealth(timeoutMs, signal);
+    // This resolves to whether the member serves, and rejects if the member does not respond.
+    const health = isUnused ? old.connect(timeoutMs, signal).then(() => true) : old.checkHealth(timeoutMs, signal);
     const candidates: MemberConnection[] = [];
     const oldIfServing = health.then((isServing) => (isServing && !isLearner ? old : Promise.reject()));
     const attempts = this.#attempts(oldIfServing, candidates, start.monotonicMs + timeoutMs, signal);
-    const chosen = await race(systemClock, attempts, isNew ? slowFirstConnectMs : undefined);
+    // `race` starts the next attempt when the earlier ones have failed or are slow, which by default is after 250 ms.
+    // It resolves to the first connection that works, or to undefined if none does.
+    const slowFirstAttemptMs = isUnused ? slowFirstConnectMs : undefined;
+    const chosen = await race(systemClock, attempts, slowFirstAttemptMs);
     if (chosen !== undefined && chosen !== old && this.#current === old) this.#switchTo(chosen);
     for (const candidate of candidates) if (candidate !== this.#current) this.#discard(candidate);
     // If none works, the old one is kept, even if its member does not serve. But if that member has not responded at
@@ -120,7 +142,7 @@ export class ReconnectingChannel implements Channel {
   async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
     const sent = readClocks(systemClock);
     if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#checkCredentials(sent);
-    this.#isNew = false;
+    this.#isCurrentUnused = false;
     const connection = this.#current;
     try {
       const response = await connection.unary(path, request, options);
@@ -136,7 +158,7 @@ export class ReconnectingChannel implements Channel {
   stream(path: string, metadata: Metadata, sink: StreamSink): StreamCall {
     const sent = readClocks(systemClock);
     if (sent.monotonicMs >= this.#checkCredentialsAtMs) this.#checkCredentials(sent);
-    this.#isNew = false;
+    this.#isCurrentUnused = false;
     const message = (bytes: Uint8Array): void => {
       this.#recordResponse(sent);
       sink.message(bytes);
@@ -169,8 +191,8 @@ export class ReconnectingChannel implements Channel {
    */
   #checkCredentials({ monotonicMs }: Instant): void {
     this.#checkCredentialsAtMs = monotonicMs + credentialsCheckMs;
-    // The old credentials may be withdrawn already. A watch that is opened with them is then refused in a message,
-    // which this class does not see, and stays without events. So a refused connection is replaced at once.
+    // The old credentials may have been refused before the new ones arrived. During a health check, a watch could still
+    // be opened with them. It would be refused in a message, unseen by this class, and stay without events.
     if (this.#refused === this.#current) this.#replaceIfOutdated();
     if (!this.#isOutdated()) return;
     const [old, candidate] = [this.#current, this.#open()];
@@ -210,7 +232,7 @@ export class ReconnectingChannel implements Channel {
   #replaceIfOutdated(): void {
     if (!this.#isOutdated()) return;
     this.#switchTo(this.#open());
-    this.#isNew = true;
+    this.#isCurrentUnused = true;
   }
 
   #switchTo(connection: MemberConnection): void {
@@ -248,8 +270,8 @@ export class ReconnectingChannel implements Channel {
     const nowMs = systemClock.monotonicMs();
     const { atMs, delayMs } = this.#reconnect;
     if (this.#isClosed || nowMs - atMs < delayMs) return false;
-    // After a long time without a new connection, the earlier trouble is over, and the delay starts again.
-    const hasRecovered = nowMs - atMs > 4 * reconnectMsMax;
+    // This also holds for the first new connection, because `atMs` begins at minus infinity.
+    const hasRecovered = nowMs - atMs > recoveredMsMin;
     this.#reconnect = { atMs: nowMs, delayMs: hasRecovered ? reconnectMsMin : Math.min(reconnectMsMax, 2 * delayMs) };
     return true;
   }

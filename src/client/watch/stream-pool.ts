@@ -3,6 +3,8 @@
  * a group has one `WatchStream` (stream.ts) at a time. A broken stream is reopened with backoff, on another member if
  * necessary, and its watches resume where they were. Permanent errors are passed to the watches. No stream is open
  * while there are no watches.
+ *
+ * A watch is known to the pool from `add` to `remove`. In between, it is in a group from each `join` to its `leave`.
  */
 
 import { onAbort } from '../abort.ts';
@@ -14,7 +16,9 @@ import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } fr
 import { recordRetry } from '../refusals.ts';
 import type { Channel, StreamSink } from '../transport/channel.ts';
 import type { Features } from '../transport/features.ts';
+import type { Streams } from '../transport/streams.ts';
 import { type CallName, calls } from '../wire/calls.ts';
+import type { WatchServer } from './position.ts';
 import { type Subscriber, WatchStream } from './stream.ts';
 
 /** The maximum number of watches per stream. Members reject more than 10,000. */
@@ -29,6 +33,7 @@ const openTimeoutMs = 5_000;
 
 /** Errors that no retry, on any member, would fix. */
 export function isPermanentError({ code, retryable }: LeaseError): boolean {
+  // A rejected token is retryable only if the client has a password with which to get another.
   if (code === 'invalid_auth_token') return !retryable;
   return ['permission_denied', 'auth_failed', 'unimplemented', 'invalid_argument', 'closed'].includes(code);
 }
@@ -75,9 +80,12 @@ export class WatchStreamPool {
     this.#groupBySubscriber.delete(subscriber);
   }
 
-  /** Retries a rejected watch on a new stream with a new auth token, since the old token may have expired. */
+  /**
+   * Retries a rejected watch with a new auth token, since the old one may have expired. A stream keeps the token with
+   * which it was opened, so all watches of the group move to a new stream.
+   */
   reauthenticate(subscriber: Subscriber): void {
-    this.#groupBySubscriber.get(subscriber)?.reauthenticate(subscriber);
+    this.#groupBySubscriber.get(subscriber)?.reauthenticate();
   }
 
   /** Requests the progress of all watches on open streams. */
@@ -96,7 +104,7 @@ export class WatchStreamPool {
   }
 
   #close(): void {
-    for (const group of this.#groups) group.close();
+    for (const group of this.#groups) group.closeStream();
     this.#groupBySubscriber.clear();
     for (const watch of [...this.#openWatches]) watch.clientClosed(closedError('the client'));
   }
@@ -135,84 +143,90 @@ class WatchGroup {
   leave(subscriber: Subscriber): void {
     this.#subscribers.delete(subscriber);
     this.#stream?.leave(subscriber);
-    if (this.#subscribers.size === 0) this.close();
+    if (this.#subscribers.size === 0) this.closeStream();
   }
 
-  reauthenticate(subscriber: Subscriber): void {
+  reauthenticate(): void {
     const stale = new LeaseError('invalid_auth_token', 'a watch was rejected', { retryable: true });
     // Reporting this error makes the client discard its token, so that the next stream gets a new one.
     if (this.#channel !== undefined) this.#context.streams.reportFailure(this.#channel, stale);
-    this.#subscribers.add(subscriber);
-    this.close();
-    this.#open();
+    this.#reopen();
   }
 
   requestProgress(): void {
     this.#stream?.requestProgress();
   }
 
-  close(): void {
+  closeStream(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#stream?.close();
     this.#stream = undefined;
   }
 
-  /** Opens a new stream for all watches. Its callbacks may run after it has been replaced, so they check `#stream`. */
+  #reopen(): void {
+    this.closeStream();
+    this.#open();
+  }
+
+  /**
+   * Opens a new stream for all watches. The `WatchStream` exists at once, and queues their requests until its RPC is
+   * open. The group may replace it at any time, so each callback that changes the group first compares `#stream`.
+   */
   #open(): void {
     const { streams, closed } = this.#context;
-    let channel: Channel | undefined;
-    let streamFailure: LeaseError | undefined;
     // leasehold's own Watch service also reports why keys were deleted. It is tried unless the member is known to lack
-    // it. If it turns out to be unimplemented, `features` remembers that, and the stream is opened again with etcd's.
-    let requestsCauses = false;
-    const select = (features: Features): CallName => {
-      requestsCauses = features.has(calls.watchCauses) !== false;
-      return requestsCauses ? 'watchCauses' : 'watch';
+    // it. `streams.open` calls this function once it has chosen the member.
+    let server: WatchServer = 'etcd';
+    const selectMethod = (features: Features): CallName => {
+      server = features.has(calls.watchCauses) === false ? 'etcd' : 'leasehold';
+      return server === 'leasehold' ? 'watchCauses' : 'watch';
     };
-    const onEnd = (failure: CallFailure | undefined): void => {
-      const error = this.#context.calls.classify(streamError(failure));
-      if (error.code === 'unimplemented' && requestsCauses) {
-        if (this.#stream === stream) this.#open();
-        return;
-      }
-      streamFailure = error;
-      if (channel !== undefined) streams.reportFailure(channel, streamFailure);
-      this.#onStreamLost(stream, streamFailure);
-    };
-    const stream = new WatchStream(onEnd, () => channel && streams.reportSuccess(channel));
+    const reporter = new StreamReporter(streams);
+    const stream: WatchStream = new WatchStream(
+      (failure) => this.#onStreamEnded(stream, server, reporter, failure),
+      () => reporter.onResponse(),
+    );
     this.#stream = stream;
     this.#channel = undefined;
     for (const subscriber of this.#subscribers) stream.create(subscriber);
-    // The client has newer credentials than this stream, so the watches move to a new one.
-    const outdated = (): void => {
-      if (this.#stream !== stream) return;
-      this.close();
-      this.#open();
-    };
     const sink: StreamSink = {
       message: (bytes) => stream.message(bytes),
       end: (failure) => stream.end(failure),
-      outdated,
+      // The client has newer credentials than this stream, so the watches move to a new one.
+      outdated: () => {
+        if (this.#stream === stream) this.#reopen();
+      },
     };
-    streams.open(select, sink, { timeoutMs: openTimeoutMs, signal: closed }).then(
-      (opened) => {
-        channel = opened.channel;
+    streams.open(selectMethod, sink, { timeoutMs: openTimeoutMs, signal: closed }).then(
+      ({ channel, call }) => {
         if (this.#stream === stream) this.#channel = channel;
-        // The stream may have failed before its channel was known here, and `onEnd` could then not report it.
-        if (streamFailure !== undefined) streams.reportFailure(channel, streamFailure);
-        stream.attach(opened.call, requestsCauses ? 'leasehold' : 'etcd');
+        reporter.onOpened(channel);
+        stream.attach(call, server);
       },
       (error: unknown) => this.#onStreamLost(stream, wrapError(error)),
     );
   }
 
+  #onStreamEnded(stream: WatchStream, server: WatchServer, reporter: StreamReporter, failure?: CallFailure): void {
+    const error = this.#context.calls.classify(streamError(failure));
+    if (error.code === 'unimplemented' && server === 'leasehold') {
+      // The member is healthy. Its `Features` now show that it lacks our service, so the next stream uses etcd's.
+      if (this.#stream === stream) this.#open();
+      return;
+    }
+    reporter.onFailed(error);
+    this.#onStreamLost(stream, error);
+  }
+
+  /** Opens the next stream after a backoff. After a permanent error, it tells each watch, which then leaves. */
   #onStreamLost(stream: WatchStream, error: LeaseError): void {
     if (this.#stream !== stream) return;
     this.#stream = undefined;
     stream.close();
     if (isPermanentError(error)) {
-      for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, false);
+      const onCreate = false;
+      for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, onCreate);
       return;
     }
     recordRetry(this.#context, 'a watch', error);
@@ -221,6 +235,34 @@ class WatchGroup {
       this.#timer = undefined;
       if (this.#subscribers.size > 0 && !this.#context.closed.aborted) this.#open();
     });
+  }
+}
+
+/**
+ * Reports whether one stream works, so that the client leaves a member that fails. A report must name the stream's
+ * channel, but a stream can fail before `Streams.open` has returned that. The failure is then kept until it has.
+ */
+class StreamReporter {
+  readonly #streams: Streams;
+  #channel: Channel | undefined;
+  #failure: LeaseError | undefined;
+
+  constructor(streams: Streams) {
+    this.#streams = streams;
+  }
+
+  onOpened(channel: Channel): void {
+    this.#channel = channel;
+    if (this.#failure !== undefined) this.#streams.reportFailure(channel, this.#failure);
+  }
+
+  onResponse(): void {
+    if (this.#channel !== undefined) this.#streams.reportSuccess(this.#channel);
+  }
+
+  onFailed(error: LeaseError): void {
+    this.#failure = error;
+    if (this.#channel !== undefined) this.#streams.reportFailure(this.#channel, error);
   }
 }
 

@@ -44,7 +44,10 @@ export class WatchStream implements StreamSink {
   #creating: (Subscriber | undefined)[] = [];
   readonly #byId = new Map<bigint, Subscriber>();
   readonly #idBySubscriber = new Map<Subscriber, bigint>();
-  /** Unsent requests, in order. A watch stands for its create request, which is dropped if the watch leaves first. */
+  /**
+   * Unsent requests, in order. A watch stands for its create request, which is built only when it is sent, because it
+   * depends on `#server`. It is dropped if the watch leaves first.
+   */
   readonly #outbox = new Set<Subscriber | Uint8Array>();
   #awaitingDrain = false;
 

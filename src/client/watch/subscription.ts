@@ -84,6 +84,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
     this.#decoding = decodeOptions(namespace, codec);
     this.#position = new Position(checkNonNegativeInt64(from, 'from'));
     pool.add(this);
+    // If the client is closed, `add` has ended this watch already.
     if (signal !== undefined && !this.#hasEnded) this.#unsubscribe = onAbort(signal, () => this.close());
     this.#join();
   }
@@ -107,6 +108,7 @@ export class Subscription<T = Uint8Array> implements Subscriber {
 
   /** Returns the request that creates the watch on a stream, at its current position. */
   request(server: WatchServer): Sparse<WatchCreateRequest> {
+    // A large response arrives in fragments. If a stream broke among them, the next one sends them all again.
     this.#position.discardFragments();
     const { prevKv = false, only } = this.#options;
     return {

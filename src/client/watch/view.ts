@@ -43,12 +43,13 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     { withLocks }: RangeOptions,
   ) {
     const { namespace } = pool.context;
-    const isDataOnly = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
     // Locks keep their keys among the data. A view hides those, unless it has `withLocks` or is of a single key.
+    const hidesLocks = leavesOutLocks({ ...wireRange(range, namespace), withLocks });
     this.#isLeftOut = ({ key, lease, bytes }) =>
-      isDataOnly && isLockKey({ key: concatBytes(namespace, key), lease, value: bytes });
+      hidesLocks && isLockKey({ key: concatBytes(namespace, key), lease, value: bytes });
     for (const kv of initial.items) if (!this.#isLeftOut(kv)) this.#map.set(keyId(kv.key), kv);
     this.#revision = initial.revision;
+    // Progress events advance the view's revision while its keys do not change.
     this.#watch = new Watch<T>(pool, range, { from: initial.revision + 1n, codec, progress: true });
     void this.#follow();
   }
@@ -166,11 +167,13 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     if (kv === undefined) this.#map.delete(id);
     else this.#map.set(id, kv);
     const keyText = (kv ?? prev)?.keyText;
+    // The key was not in the view, and still is not.
     if (keyText === undefined) return;
     for (const subscriber of this.#subscribers) subscriber.add(id, { keyText, kv, prev, cause });
   }
 }
 
+// Makes these methods check their arguments against the usages, which their errors quote.
 checkMethods(View.prototype, [
   'view.get(key)',
   'view.has(key)',

@@ -48,7 +48,10 @@ export interface LeaseObserver {
 
 type Observer = LeaseObserver | undefined;
 
-/** Grants a lease. The API layer has chosen the id and clamped the TTL, so id 0 or a TTL out of bounds is rejected. */
+/**
+ * Grants a lease. The API layer chooses an id and clamps the TTL before it proposes a grant. A command with id 0 or a
+ * TTL out of bounds is therefore malformed, and is rejected with the nearest existing reason.
+ */
 export function applyGrant(lessor: Lessor, { id, ttlMs }: Grant, observer: Observer): GrantResult | Rejection {
   const rejection = validateGrant(lessor, { id, ttlMs });
   if (rejection !== undefined) return rejectWith(rejection);
@@ -129,7 +132,7 @@ function revokeLease(lessor: Lessor, kv: KvStore, slot: number, cause: RevokeCau
   finishRevoke(lessor, kv, slot, { cause, keyCount: keys.length, revision }, observer);
 }
 
-/** Like `revokeLease`, in steps. */
+/** Like `revokeLease`, for a lease with more keys than one step may delete. */
 function* revokeLeaseInSteps(
   lessor: Lessor,
   kv: KvStore,

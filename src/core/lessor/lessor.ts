@@ -201,6 +201,7 @@ export class Lessor implements LeaseAttachments {
     this.#subtractFromChecksum(slot);
     this.changeCount++;
     this.#stamps.set(slot, 0);
+    // An unconditional write would allocate the column's memory (see `#fill`).
     if (this.remainingMsAt(slot) !== 0) this.#remainingMs.set(slot, 0);
     this.#countForTeam(slot, -1);
     this.#ids.remove(slot);
@@ -264,10 +265,10 @@ export class Lessor implements LeaseAttachments {
   }
 
   /** Loads a page from the backend. Pages must ascend. Returns false if a lease is invalid or a duplicate. */
-  restore({ firstSlot, slots, bytes }: LeasePage): boolean {
+  restore({ firstSlot, slots: liveSlotBits, bytes }: LeasePage): boolean {
     let offset = leasePageHeader.size;
     for (let i = 0; i < LEASES_PER_PAGE; i++) {
-      if ((slots & (1 << i)) === 0) continue;
+      if ((liveSlotBits & (1 << i)) === 0) continue;
       if (!this.#restoreAt(firstSlot + i, bytes, offset)) return false;
       offset += leaseLayout.size;
     }

@@ -6,6 +6,16 @@
  *    search is limited to few keys, only those keys and their leases.
  * 2. The keys of each collected lease are read.
  *
+ * A lease *meets the search* if it meets each field of `LeaseSearch` that is set:
+ *
+ *     field         a lease with keys                      a lease without keys
+ *     keys          has at least one key in the interval   never meets it
+ *     readable      has only keys in these ranges          is accepted by `isVisible`
+ *     withoutKeys   never meets it                         always meets it
+ *
+ * `selectKeys` applies this table to a lease's keys. The scans use shortcuts to the same result, and only they ask
+ * `isVisible`. So a lease that loses its keys after the scan has selected it is not checked for that.
+ *
  * Both phases yield, so leases can be granted and revoked meanwhile. A lease that is never revoked keeps its slot and
  * id, so it is returned exactly once.
  * Invariants: L15 (each lease is listed once).
@@ -40,7 +50,7 @@ export interface FoundLease {
   readonly keyCount: number;
   /** Whether the lease is key-bound. The field has the name used in the API. */
   readonly withItsKeys: boolean;
-  /** Up to `keysMax` of the lease's keys, in ascending order. If the search has an interval, only keys in it. */
+  /** Up to `keysMax` keys, ascending: the lease's newest, or its lowest in the interval if the search has one. */
   readonly keys: readonly KeyVersion[];
 }
 
@@ -50,12 +60,17 @@ export interface FoundLeases {
   readonly next: LeaseId;
 }
 
-/** A scan yields to other work after this many slots, which take about 0.1 ms. */
+/**
+ * A scan yields to other work after this many slots, which take about 0.1 ms. `pauses.due(n)` counts `n` units of work,
+ * by default one, and returns true when a step is full.
+ */
 const slotsPerStep = 8_192;
 /** Collecting one id costs about as much as skipping this many slots. */
 const slotsPerCollectedId = 32;
 /** Reading a key costs about as much as skipping this many slots. */
 const slotsPerKey = 32;
+/** How many sorted ids `trim` compares in one step. */
+const idsPerStep = slotsPerStep / 8;
 /** A page ends early once the total size of its keys reaches this limit. */
 const keyBytesMax = 1024 * 1024;
 
@@ -75,6 +90,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
   const leases: FoundLease[] = [];
   let remainingBytes = keyBytesMax;
   for (const id of ids) {
+    // `selectKeys` first reads this many of the newest keys.
     if (pauses.due(1 + search.keysMax)) yield;
     // Since the scan, the lease may have been revoked, or gained or lost keys.
     const found = yield* selectKeys(lessor, id, search);
@@ -88,6 +104,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
     }
     leases.push({ id, keyCount: lessor.keyCountAt(slot), withItsKeys: lessor.isKeyBoundAt(slot), keys });
     if (remainingBytes <= 0) return { leases, next: id };
+    // It may then have read all keys of the lease.
     if (pauses.due(lessor.keyCountAt(slot))) yield;
   }
   return { leases, next };
@@ -99,7 +116,8 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
  */
 function hasFewKeys(lessor: Lessor, index: KeyIndex, ranges: Ranges, countMax: number): boolean {
   const keyCount = ranges.reduce((sum, interval) => sum + index.countLive(interval), 0);
-  return keyCount * Math.ceil(keyCount / countMax) <= 4 * lessor.count;
+  const pageCountMax = Math.ceil(keyCount / countMax);
+  return keyCount * pageCountMax <= 4 * lessor.count;
 }
 
 function* scanLeases(lessor: Lessor, search: LeaseSearch, smallest: SmallestIds): Steps<void> {
@@ -131,6 +149,7 @@ function* scanKeys(
       for (const id of versions.filter(({ hasLease }) => hasLease).map(({ lease }) => lease)) {
         if (checked.has(id) || !smallest.accepts(id)) continue;
         checked.add(id);
+        // The key that led here is in the search's interval, so only `readable` can still exclude the lease.
         if (search.readable === undefined || (yield* isSelected(lessor, id, search))) smallest.add(id);
         if (smallest.isFull) yield* smallest.trim();
         const slot = lessor.slotOf(id);
@@ -141,14 +160,17 @@ function* scanKeys(
   }
 }
 
-/** Whether the lease's keys meet the search. The newest key often decides that, which saves reading them all. */
+/** Whether the lease meets `keys` and `readable`. The newest key often decides that, which saves reading them all. */
 function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
   const { keys: interval, readable } = search;
   const [newest, second] = lessor.newestKeysOf(id, 2);
   if (newest === undefined) return interval === undefined && search.isVisible?.(id) !== false;
   if (readable !== undefined && !containsKey(readable, newest.key)) return false;
   const isInInterval = interval === undefined || covers(interval, newest.key);
-  if (second === undefined || (isInInterval && readable === undefined)) return isInInterval;
+  const hasOneKey = second === undefined;
+  if (hasOneKey) return isInInterval;
+  // One key in the interval is enough, unless the others must be readable.
+  if (isInInterval && readable === undefined) return true;
   return (yield* selectKeys(lessor, id, search)) !== undefined;
 }
 
@@ -161,7 +183,8 @@ function* selectKeys(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<re
   const inInterval: KeyVersion[] = [];
   const pauses = new PauseCounter(keysPerStep);
   // If `newest` is shorter than its limit, it has all keys of the lease.
-  for (const version of newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id)) {
+  const allKeys = newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id);
+  for (const version of allKeys) {
     if (readable !== undefined && !containsKey(readable, version.key)) return undefined;
     if (interval !== undefined && inInterval.length < keysMax && covers(interval, version.key)) {
       inInterval.push(version);
@@ -228,6 +251,7 @@ class SmallestIds {
 
   /** Returns the page of ids. Call it after a final `trim`. */
   result(): { readonly ids: BigInt64Array; readonly next: LeaseId } {
+    // The ids were sorted as unsigned. This view reads the same bytes as signed, as a `LeaseId` is.
     const ids = new BigInt64Array(this.#found.buffer, 0, this.#length);
     return { ids, next: this.#hasMore ? (ids.at(-1) ?? 0n) : 0n };
   }
@@ -236,7 +260,7 @@ class SmallestIds {
   *trim(): Steps<void> {
     const found = this.#found.subarray(0, this.#length).sort();
     let length = 0;
-    const pauses = new PauseCounter(slotsPerStep / 8);
+    const pauses = new PauseCounter(idsPerStep);
     for (const id of found) {
       if (length === 0 || id !== found[length - 1]) found[length++] = id;
       if (pauses.due()) yield;

@@ -68,7 +68,7 @@ export class CheckpointScheduler {
     this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
   }
 
-  /** Postpones the checkpoint while a renewal is pending, because the renewal would have to wait for a clear. */
+  /** Postpones the checkpoint while a renewal is pending, because the renewal would otherwise wait for a clear. */
   postpone(slot: number, receiptMs: LeaseTime): void {
     if (this.#wheel.has(slot)) {
       this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
@@ -84,8 +84,8 @@ export class CheckpointScheduler {
     const grantedMs = this.#table.grantedMsAt(slot);
     const soonMs = addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), firstCheckpointDelayMs(grantedMs)));
     const isKnown = deadlineMs !== undefined && this.#table.remainingMsAt(slot) === 0;
-    const remainingMs = grantedMs - firstCheckpointDelayMs(grantedMs);
-    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -remainingMs)) : soonMs);
+    const beforeDeadlineMs = grantedMs - firstCheckpointDelayMs(grantedMs);
+    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -beforeDeadlineMs)) : soonMs);
   }
 
   /**

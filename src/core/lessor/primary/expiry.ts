@@ -21,7 +21,7 @@ import { type DueTime, type LeaseTime, laterOf } from './time.ts';
 
 /**
  * A renewal leaves a lease at its old place in the wheel, so `nextDueMs` has to skip such leases. If they are too many,
- * it gives up, and its result may be this late.
+ * it gives up, and returns the time up to which it has found no deadline, plus this much.
  */
 const lateMsMax = 20;
 /**
@@ -94,7 +94,7 @@ export class Expiry {
     );
   }
 
-  /** Schedules the lease for expiry. Never shortens an existing deadline. */
+  /** Schedules the lease for expiry. Never shortens a deadline; `remove` resets that of a slot before it is reused. */
   track(slot: number, deadlineMs: LeaseTime): void {
     if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);
     else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));
@@ -121,6 +121,7 @@ export class Expiry {
   findExpiredLeases(term: Term, dueMs: DueTime, limits: PrimaryLimits): Expire[] {
     this.#restoreRequeued();
     this.advance(dueMs);
+    // This limits the commands of one call. Times `2 ** doublings`, it also limits the weight of those in flight.
     const commandsMax = limits.expireCommandsInFlightMax;
     const doublings = Math.floor((dueMs - (this.#throttledSinceMs ?? dueMs)) / limitDoublingMs);
     const commands: Expire[] = [];
