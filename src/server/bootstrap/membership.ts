@@ -1,6 +1,7 @@
 /**
- * Determines the identity of this member and its peers. At bootstrap it comes from the flags, which must agree on all
- * members. Later it comes from the data directory, and conflicting flags only cause warnings.
+ * Determines who this member and its peers are. At bootstrap that comes from the flags, which must agree on all
+ * members, and later from the data directory. This file then compares the two: it rejects data that cannot run, chooses
+ * the addresses at which the peers are dialed, and warns of flags that conflict with the data.
  */
 
 import { baseDataFormat } from '../../base/data-format.ts';
@@ -36,7 +37,7 @@ export interface NewMember extends MemberKey {
 /** A member with existing data, before its state is loaded. */
 export interface RestartingMember extends MemberKey {
   readonly fresh: false;
-  /** Whether it has never started, as after a restore. */
+  /** Whether its data has never been started, as after a restore. Unlike a `fresh` member, it does have data. */
   readonly isNew?: boolean;
   readonly dataFormat: number;
   /** Undefined if neither the MEMBERS file nor the flags provide it. Loading the member then finds it. */
@@ -83,9 +84,8 @@ export function restartingMember(config: MemberConfig, { identity, membership }:
 }
 
 /**
- * Throws if the member is not in its own member list, because it could neither lead nor follow. A directory of
- * data format 1 is in that state if a single member's flags gave its peer URL in two different forms; that member never
- * served requests. Also throws if the member needs a snapshot and there is no other voter to send it.
+ * Throws if the member needs a snapshot and there is no other voter to send it. Also throws if the member is not in its
+ * own member list, because it could neither lead nor follow.
  */
 export function checkCanParticipate(
   root: string,
@@ -98,7 +98,8 @@ export function checkCanParticipate(
     throw new StartupError(`--data-dir: ${lost}; no other member can send a snapshot: restore a backup`);
   }
   const unlisted = `${root} belongs to member ${identity.memberId.toString(16)}, which its own cluster does not list`;
-  // The first entry is only the member list, so a log that has no other holds no data.
+  // Data format 1 allowed this, if a single member's flags gave its peer URL in two different forms. The first entry is
+  // only the member list, so a log that has no other holds no data.
   const empty =
     'it was created with mismatched peer URLs, never served requests, and has no data: remove it and start again';
   throw new StartupError(
@@ -122,12 +123,18 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
 }
 
 /**
- * Returns the addresses at which to dial the other members. In a copy of the data, the member list has the addresses of
- * the original cluster, so the configuration takes precedence. For each member, the first of these applies:
+ * Returns the addresses at which to dial the other members. A copy of the data lists the addresses of the original
+ * cluster, and dialing those would reach the original's members. So the configuration takes precedence over the member
+ * list. A member's *hint* is its address in --peer-hints or the cluster file, or else the one from `movedAddresses`.
  *
- * 1. Its address in --peer-dial. It is `fixed`; otherwise a member is also dialed at the URL that it advertises.
- * 2. Its *hint*: the address in --peer-hints or the cluster file, or else the one from `movedAddresses`.
- * 3. Its URLs in the member list, but never with a cluster file.
+ *     the member has                    it is dialed at
+ *     an address in --peer-dial         that address alone (`fixed`)
+ *     no hint, with a cluster file      no address from here
+ *     no hint, without a cluster file   its URLs in the member list
+ *     a hint among those URLs           the same, since the hint confirms them
+ *     another hint                      the hint
+ *
+ * Except in the first case, it is also dialed at the URL that it advertises when it connects to this member.
  */
 export function peerAddresses(
   config: MemberConfig,
@@ -139,18 +146,17 @@ export function peerAddresses(
   const hints = config.peerHints.size > 0 ? config.peerHints : movedAddresses(config, own);
   const others = members.filter(({ id }) => id !== self);
   return others.map(({ id, name, peerUrls }) => {
+    // The configuration may use the name that the member has announced since, or its name at bootstrap.
     const find = (urls: ReadonlyMap<string, string>): string | undefined =>
       urls.get(names.get(id) ?? name) ?? urls.get(name);
     const [dial, hint] = [find(config.peerDial), find(hints)];
     if (dial !== undefined) return { member: id, url: dial, fixed: true };
-    if (hint === undefined && config.clusterFile !== undefined) return { member: id, url: undefined };
-    // A hint that is in the member list confirms all URLs there, and any other hint replaces them. But during a
-    // conversion to a cluster file, the member may still listen without TLS. So the hint's `http:` form is kept too.
-    const isListed = hint === undefined || peerUrls.some((url) => sameUrl(url, hint));
-    const [url, ...otherUrls] = isListed
-      ? peerUrls
-      : [hint, ...peerUrls.filter((each) => sameUrl(each.replace('http:', 'https:'), hint))];
-    return { member: id, url, otherUrls };
+    const listed = { member: id, url: peerUrls[0], otherUrls: peerUrls.slice(1) };
+    if (hint === undefined) return config.clusterFile === undefined ? listed : { member: id, url: undefined };
+    if (peerUrls.some((url) => sameUrl(url, hint))) return listed;
+    // During a conversion to a cluster file, the member may still listen without TLS, so that form of the hint is kept.
+    const withoutTls = peerUrls.filter((url) => sameUrl(url.replace('http:', 'https:'), hint));
+    return { member: id, url: hint, otherUrls: withoutTls };
   });
 }
 
@@ -179,27 +185,15 @@ export function publishedNames({ machine }: Pick<BootResult, 'machine'>): Member
 
 /** Returns a warning for each flag that conflicts with the data directory. */
 export function flagConflictWarnings(config: MemberConfig, booted: BootResult): readonly string[] {
-  const { identity, membership } = booted;
-  const lines: string[] = [];
-  const members = membership.members
+  const members = booted.membership.members
     .map(({ name, peerUrls }) => ({ name, peerUrls }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const ignored = ignoredFlagsWarning(config, booted, members);
   const moved = movedWarning(config, booted);
-  const { initialFlagSources, initialClusterToken, initialCluster } = config;
-  const isSameList = !initialFlagSources.has('initial-cluster') || sameMembers(initialCluster, members);
-  // The token is not stored, but the cluster ID is derived from it and the members. So the IDs are compared instead.
-  const configured = deriveCluster(initialClusterToken, isSameList ? members : initialCluster);
-  const isSameToken = typeof configured !== 'string' && matchesConfiguredId(configured.clusterId, identity.clusterId);
-  const differs = !isSameList || (initialFlagSources.has('initial-cluster-token') && !isSameToken);
-  // After a membership change, which sets `change`, the flags of the first start are expected to be out of date.
-  if (differs && membership.change === undefined) {
-    const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
-    const hint = members.length === 1 ? '' : ' (use --peer-dial for members that have moved)';
-    const ignored = `ignored after the first start; the data directory has ${list}${hint}`;
-    lines.push(
-      `${[...initialFlagSources.values()].join(' and ')}: ${ignored}${moved === undefined ? '' : `; ${moved}`}`,
-    );
-  } else if (moved !== undefined) lines.push(`--initial-advertise-peer-urls: ${moved}`);
+  const lines: string[] = [];
+  // If the member has also moved, one line says both.
+  if (ignored !== undefined) lines.push(moved === undefined ? ignored : `${ignored}; ${moved}`);
+  else if (moved !== undefined) lines.push(`--initial-advertise-peer-urls: ${moved}`);
   const names = new Set([...members.map(({ name }) => name), ...publishedNames(booted).values()]);
   for (const unknown of [...config.peerDial.keys()].filter((each) => !names.has(each))) {
     lines.push(`--peer-dial: ignored for ${unknown}, which is not a member; the members are ${[...names].join(', ')}`);
@@ -207,7 +201,26 @@ export function flagConflictWarnings(config: MemberConfig, booted: BootResult): 
   return lines;
 }
 
-/** Both lists must be sorted by name. */
+/** Returns a warning if --initial-cluster or its token is given, and differs from the stored `members`. */
+function ignoredFlagsWarning(
+  { initialFlagSources: given, initialClusterToken, initialCluster }: MemberConfig,
+  { identity, membership }: BootResult,
+  members: readonly InitialMember[],
+): string | undefined {
+  // After a membership change, which sets `change`, the flags of the first start are expected to be out of date.
+  if (membership.change !== undefined) return undefined;
+  const listDiffers = given.has('initial-cluster') && !sameMembers(initialCluster, members);
+  // The token is not stored, but the cluster ID is derived from it and the members. So the IDs are compared instead.
+  const derived = deriveCluster(initialClusterToken, members);
+  const isSameToken = typeof derived !== 'string' && matchesConfiguredId(derived.clusterId, identity.clusterId);
+  const tokenDiffers = given.has('initial-cluster-token') && !isSameToken;
+  if (!listDiffers && !tokenDiffers) return undefined;
+  const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
+  const hint = members.length === 1 ? '' : ' (use --peer-dial for members that have moved)';
+  return `${[...given.values()].join(' and ')}: ignored after the first start; the data directory has ${list}${hint}`;
+}
+
+/** Both lists must be sorted by name, as `MemberConfig.initialCluster` is. */
 function sameMembers(some: readonly InitialMember[], others: readonly InitialMember[]): boolean {
   const isSame = ({ name, peerUrls }: InitialMember, i: number): boolean =>
     others[i]?.name === name && sameUrls(others[i].peerUrls, peerUrls);

@@ -12,7 +12,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { baseDataFormat } from '../../base/data-format.ts';
 import { shell } from '../../base/shell.ts';
 import { type Enrollment, Newcomer } from '../../core/node/enrollment/newcomer.ts';
@@ -56,8 +56,11 @@ interface DataDirOptions {
 }
 
 /**
- * What a data directory holds. Damaged or outdated data is `unusable`. It shows that a cluster exists, and so keeps
- * another from being founded. Data of an earlier epoch is `obsolete`, and does not.
+ * What a data directory holds, and what the process then does:
+ * - `usable`: a member, which it starts.
+ * - `empty`: nothing. It joins the cluster, or helps to found one.
+ * - `obsolete`: data of an earlier epoch, which the operator has given up. It acts as if the directory were empty.
+ * - `unusable`: data that must not run (`isUnusableData`). This shows that a cluster exists, so it may only join.
  */
 type Contents =
   | { readonly type: 'usable'; readonly member: ExistingMember }
@@ -65,12 +68,14 @@ type Contents =
   | { readonly type: 'unusable'; readonly cause: string };
 
 /**
- * Whether the error says that a member's files are damaged or outdated, so that a new member must take its place. The
- * file `disowned` marks outdated data. The file `migrating` marks an unfinished migration from etcd, which is reported
- * as `missing` too. It does not count, because a new member would start without etcd's data.
+ * Whether the error says that a new member must take the place of this one. That is so if its files are damaged or
+ * missing, or if it is *disowned*: it has learned that it was removed, or that its directory is an old copy, and has
+ * recorded that in a file.
  */
 export function isUnusableData(error: unknown, { member, migrating }: DataPaths): error is DataDirError {
-  if (!(error instanceof DataDirError) || error.path === migrating) return false;
+  if (!(error instanceof DataDirError)) return false;
+  // An unfinished migration from etcd has the kind `missing` too. But a new member would start without etcd's data.
+  if (error.path === migrating) return false;
   return error.kind === 'damaged' || error.kind === 'missing' || error.path === memberPaths(member).disowned;
 }
 
@@ -95,7 +100,8 @@ export async function enrollUnlessUsable(
       if (enrollment === 'removed') return enrollment;
       await replaceMember(options, paths, enrollment, binding);
     }
-    // An ID that has run must never start with an empty log again (R13), so the founding ID is deleted before it runs.
+    // If the data were lost later, a founding ID that was still stored would be used again. An ID that has run must
+    // never start with an empty log (R13), so it is deleted before the member runs.
     await deleteFoundingId(paths);
     return contents.type === 'usable' ? contents.member : await inspectMember(paths.member);
   } catch (error) {
@@ -109,7 +115,7 @@ export function removedError({ name, clusterFile }: MemberConfig): StartupError 
 }
 
 /**
- * Until its deadline, `foundUntilMs`, a cluster file lets empty members found a cluster. If they lost their data by
+ * Until its deadline, `foundUntilMs`, a cluster file lets empty members found a cluster. If they lost their data before
  * then, they would found a second one. So this marks the file as used. Call it once the member serves. Never rejects.
  */
 export async function recordServing({ clusterFile: file }: MemberConfig, log: Logger): Promise<void> {
@@ -121,8 +127,8 @@ export async function recordServing({ clusterFile: file }: MemberConfig, log: Lo
 }
 
 /**
- * Throws if the directory belongs to another file or name, or if the file is outdated. A member without a binding was
- * restored, or started with etcd's flags. It counts as matching, and `bindMember` binds it once it is loaded.
+ * Throws if the directory belongs to another file or name, or if the file is older than the data. A member without a
+ * binding was restored, or started with etcd's flags. It counts as matching, and `bindMember` binds it once loaded.
  */
 async function classifyContents(paths: DataPaths, binding: Binding, found: FoundData): Promise<Contents> {
   const recorded = await readBinding(paths);
@@ -145,6 +151,7 @@ async function classifyContents(paths: DataPaths, binding: Binding, found: Found
     const remedy = `use --name=${stored.name}, or another --data-dir`;
     throw new StartupError(`--name: ${paths.root} has the data of member ${stored.name}; ${remedy}`);
   }
+  // `found` is nothing, a member, or the error that keeps the data from being started.
   if (found === undefined) return { type: 'empty' };
   if (!(found instanceof DataDirError)) return { type: 'usable', member: found };
   if (!isUnusableData(found, paths)) throw found;
@@ -160,6 +167,7 @@ async function enrollNewcomer(
   contents: Contents,
   stop: AbortSignal,
 ): Promise<Enrollment | 'removed'> {
+  // The file's own URLs are https://, but --initial-advertise-peer-urls overrides this member's.
   if (!file.url.startsWith('https:')) {
     throw new StartupError(
       '--initial-advertise-peer-urls: a member without data joins only over https://; remove the flag',
@@ -200,8 +208,8 @@ async function enrollNewcomer(
       ask: (url, inquiry) => peers.inquire(url, inquiry, stop),
       sleep: async (ms) => {
         if (failure !== undefined) throw failure;
-        // `sleep` rejects with an error of its own, but only the abort reason counts as a clean stop.
-        await sleep(ms, undefined, { signal: stop }).catch(() => stop.throwIfAborted());
+        // `delay` rejects with an error of its own, but only the abort reason counts as a clean stop.
+        await delay(ms, undefined, { signal: stop }).catch(() => stop.throwIfAborted());
       },
       onWaiting: (text, isLasting) => stop.aborted || log[isLasting ? 'warn' : 'info'](text),
     });

@@ -2,8 +2,17 @@
  * Serves HTTP/1.1 with Node's HTTP server, and implements `HttpConnections` (exchange.ts) for it: the timeouts, and the
  * limits on unsent responses and on large request bodies. With pipelining, several requests may be open at once.
  *
- * A connection has one deadline, which depends on its state: `idleMs` without a request, `requestMs` while the client
- * sends a request or reads a response, and none while it waits for the server.
+ * Two timers can close a connection. Its *deadline* (`connection.setTimeout`) is kept by `ClientListener`, and passes
+ * whether or not data flows. The socket's *inactivity timeout* (`socket.setTimeout`) starts again whenever data flows.
+ * Node's server handles it by destroying the socket, and resets it between requests.
+ *
+ *     state of the connection                            deadline
+ *     before the first request                           the one that `ClientListener` has set
+ *     no request is open                                 `idleMs`
+ *     the client sends a request or reads a response     `requestMs`
+ *     the client waits for the server                    none
+ *     a complete response is unread at the deadline      none, but an inactivity timeout of `requestMs`
+ *     the client has half-closed it                      `halfClosedMs`
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -30,8 +39,9 @@ interface ConnectionState {
   readonly open: Set<ServerResponse>;
   /** Requests whose RPC is running, or whose body waits for a reservation. */
   readonly waiting: Set<HttpRequest>;
-  /** From `onClientEnd` and `onConnectionClose`. */
+  /** From `onClientEnd`. Each applies only while its request is in `waiting`. */
   readonly endCallbacks: Map<HttpRequest, () => void>;
+  /** From `onConnectionClose`. Each applies until the response to its request has been sent. */
   readonly closeCallbacks: Map<HttpRequest, () => void>;
 }
 
@@ -41,25 +51,26 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   readonly #connections = new Map<Socket, ConnectionState>();
   #draining = false;
 
+  /** While `isUnavailable`, each response closes its connection, so that the client can reach another member. */
   constructor(
     handler: HttpHandler,
     { idleMs = httpIdleMsMax, requestMs = httpRequestMsMax, halfClosedMs = httpHalfClosedMsMax }: HttpTimeouts = {},
     isUnavailable: () => boolean = () => false,
   ) {
     this.#timeouts = { idleMs, requestMs, halfClosedMs };
-    // It never listens: `serve` passes connections to it.
+    // It never listens: `serve` passes connections to it. The deadline replaces Node's timeouts for requests.
     this.#server = createServer(
       { maxHeaderSize: httpHeaderBytesMax, keepAliveTimeout: httpIdleMsMax, requestTimeout: 0, headersTimeout: 0 },
       (request, response) => handler(request, response, this),
     );
     this.#server.on('clientError', (_error, socket) => {
-      // After ALPN selects h2, valid HTTP/1.1 is tolerated for HAProxy's health checks. Anything else is an invalid
-      // connection preface.
+      // HAProxy's health checks negotiate h2 with ALPN, and then send HTTP/1.1. So a connection without HTTP/2's
+      // preface comes here even then. If it is not valid HTTP/1.1 either, its client expects HTTP/2, and gets no 400.
       const expectsHttp2 = 'alpnProtocol' in socket && socket.alpnProtocol === 'h2';
       if (socket.writable && !expectsHttp2) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n');
       else socket.destroy();
     });
-    // A half-closed client may still read.
+    // A half-closed client may still read. This undocumented property keeps Node from dropping its open requests.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
     // Runs before the handler, which may respond synchronously.
     this.#server.prependListener('request', (request, response) => {
@@ -124,10 +135,12 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     this.#connections.get(request.socket)?.closeCallbacks.set(request, callback);
   }
 
+  /** A client may need any time to read a large response, so it is aborted only if the client stops reading. */
   beginLargeResponse({ socket }: HttpRequest): void {
     socket.setTimeout(this.#timeouts.requestMs);
   }
 
+  /** A connection that has closed buffers nothing, so nothing is refused for it. */
   tryReserve(request: HttpRequest, bytes: number): boolean {
     return this.#connections.get(request.socket)?.connection.tryReserve(bytes) ?? true;
   }
@@ -156,6 +169,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   /** Restarts the deadline for the connection's state. A half-closed connection keeps the one that it got then. */
   #updateDeadline({ connection, open, waiting, halfClosed, onTimeout }: ConnectionState): void {
     if (halfClosed) return;
+    // The listener forgets the callback once it has run, so it is set with each deadline.
     connection.onTimeout(onTimeout);
     if (waiting.size > 0) connection.setTimeout(Number.POSITIVE_INFINITY);
     else connection.setTimeout(open.size > 0 ? this.#timeouts.requestMs : this.#timeouts.idleMs);
@@ -163,7 +177,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
 
   /**
    * Closes the connection, unless a complete response is still being sent. A client may need long to read that, so the
-   * deadline is replaced by the socket's own timeout, which fires only if the client reads nothing.
+   * deadline is replaced by the inactivity timeout, which fires only if the client reads nothing.
    */
   #onTimeout({ connection, open }: ConnectionState): void {
     const { socket } = connection;

@@ -3,9 +3,14 @@
  * this path in `proto/`. The body must arrive before the HTTP request timeout, which is suspended while the method
  * runs. Error texts match etcd's and gRPC's.
  *
- * `call.upload` (body-upload.ts) reserves memory for a large JSON value, and pauses reading until it has that. It is
- * told how much of the value has arrived (`update`), that all has (`complete`), and that the value was passed on
- * (`release`). `setRunning` suspends the request timeout, and `setPaused` stops reading for a method that is busy.
+ * Three objects serve a request. `JsonBody` splits the body into JSON values. `HttpCall` is both the method's context
+ * and its `Outgoing`, and so is passed to it twice. `call.upload` (body-upload.ts) controls the reading of the body:
+ *
+ *     update(bytes)    reserves memory for a large value of which a part has arrived, and pauses until it has that
+ *     complete()       keeps the reservation for a single request, which may now wait for admission
+ *     release()        frees the reservation, or does so later if the request waits for admission
+ *     setRunning(on)   suspends the request timeout
+ *     setPaused(on)    stops reading for a method that is busy
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -14,6 +19,7 @@ import type { Scheduler } from '../../../platform/scheduler.ts';
 import {
   type BidiStream,
   callUnary,
+  type Incoming,
   type Method,
   type ServiceTable,
   type Sink,
@@ -44,6 +50,9 @@ export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
  * A method other than POST gets etcd's error under /v3/ (`notAllowed`), and HTTP's status 405 under /v1/ (`postOnly`).
  */
 export type RouteMatch = Route | 'notFound' | 'notAllowed' | 'postOnly';
+
+/** What `JsonBody` finds once it has enough input. `empty` means that the body ended without a further value. */
+type Parsed = Exclude<NextValue, { type: 'more' }>;
 
 const tooLargeText = 'grpc: received message larger than max';
 
@@ -85,12 +94,13 @@ export class JsonApi {
     call.signal.addEventListener('abort', () => {
       body.close();
       call.upload.release();
-      // Reads and drops what the client still sends, or its connection would stall.
+      // Reads and drops what the client still sends, or its connection would stall. The request timeout limits that.
       call.upload.setPaused(false);
       call.upload.setRunning(false);
     });
+    // An invalid or expired `grpc-timeout` header has already ended the call.
     if (call.hasEnded) request.resume();
-    else if (route.method?.kind === 'bidi') this.#serveBidi(route.method.call, call, body);
+    else if (route.method?.kind === 'bidi') new BidiInput(route.method.call, call, body, this.#options.onBug).start();
     else this.#serveSingleRequest(route.method, call, body);
   }
 
@@ -105,7 +115,7 @@ export class JsonApi {
       call.upload.complete();
       call.upload.setRunning(true);
       try {
-        this.#invoke(method, call, this.#toProtobuf(call.route, next, 'InvalidArgument'));
+        this.#invoke(method, call, toProtobuf(call.route, next, 'InvalidArgument'));
       } catch (error) {
         call.reject(toRpcError(error, this.#options.onBug));
       }
@@ -114,6 +124,7 @@ export class JsonApi {
     call.request.on('data', (chunk: Buffer) => {
       body.push(chunk);
       tryInvoke({ isBodyComplete: false });
+      // After the invocation, `body` is closed and has no bytes, so this reserves nothing.
       call.upload.update(body.partialBytes);
     });
     call.request.on('end', () => tryInvoke({ isBodyComplete: true }));
@@ -153,90 +164,122 @@ export class JsonApi {
         .catch((error: unknown) => call.fail(toRpcError(error, onBug)));
     }
   }
+}
 
-  /** Reads values and writes lines concurrently. Calls the method with the first value, or after an empty body. */
-  #serveBidi(method: BidiStream, call: HttpCall, body: JsonBody): void {
-    const { request } = call;
-    let sink: Sink | undefined;
-    let paused = false;
-    let halfClosed = false;
-    let isBodyComplete = false;
+/** Passes the JSON values of a body to a bidirectional method, which writes its responses meanwhile. */
+class BidiInput {
+  readonly #method: BidiStream;
+  readonly #call: HttpCall;
+  readonly #body: JsonBody;
+  readonly #onBug: Api['onBug'];
+  /** Undefined until the method is invoked: it calls `listen` before it returns, unless it ends the call. */
+  #sink: Sink | undefined;
+  /** The method takes no values at the moment. */
+  #isPaused = false;
+  #isBodyComplete = false;
+  /** No further value is passed on. */
+  #isInputClosed = false;
 
-    const begin = (): void => {
-      call.upload.setRunning(true);
-      method({ listen: (listener) => (sink = listener), pause: () => (paused = true), resume }, call, call);
-    };
-    const close = (): void => {
-      halfClosed = true;
-      body.close();
-      sink?.end();
-    };
-    const handleValue = (next: Exclude<NextValue, { type: 'more' }>): void => {
-      // On a stream, etcd's gateway reports invalid JSON with the code Unknown.
-      const message = next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, 'Unknown');
-      if (message instanceof RpcError) {
-        // A bad first value fails the call. As in etcd, a later one only ends the input, unless it is too long.
-        if (sink === undefined) call.reject(message);
-        else if (next.type === 'tooLong') call.fail(message);
-        close();
-        return;
-      }
-      if (sink === undefined) begin();
-      if (message === undefined) close();
-      else sink?.message(message);
-    };
-    const deliverValues = (): void => {
-      if (call.hasEnded) return;
-      try {
-        while (!paused && !halfClosed && !call.hasEnded) {
-          const next = body.next(isBodyComplete);
-          if (next.type === 'more') break;
-          call.upload.release();
-          handleValue(next);
-        }
-        call.upload.update(body.partialBytes);
-        // More input is read only when no value is pending.
-        call.upload.setPaused(paused && !halfClosed && !call.hasEnded);
-      } catch (error) {
-        call.fail(toRpcError(error, this.#options.onBug));
-      }
-    };
-    const resume = (): void => {
-      if (!paused) return;
-      paused = false;
-      // Pending values are delivered asynchronously, so that the caller of `resume` is not re-entered.
-      setImmediate(deliverValues);
-    };
-    request.on('data', (chunk: Buffer) => {
-      body.push(chunk);
-      deliverValues();
+  constructor(method: BidiStream, call: HttpCall, body: JsonBody, onBug: Api['onBug']) {
+    this.#method = method;
+    this.#call = call;
+    this.#body = body;
+    this.#onBug = onBug;
+  }
+
+  start(): void {
+    this.#call.request.on('data', (chunk: Buffer) => {
+      this.#body.push(chunk);
+      this.#deliverValues();
     });
-    request.on('end', () => {
-      isBodyComplete = true;
-      deliverValues();
+    this.#call.request.on('end', () => {
+      this.#isBodyComplete = true;
+      this.#deliverValues();
     });
   }
 
-  /** *Plain* requests are those of HTTP locks, which people write by hand. They get stricter checks (json/plain.ts). */
-  #toProtobuf(route: Route, next: Exclude<NextValue, { type: 'more' }>, badJsonCode: CodeName): Uint8Array | RpcError {
-    switch (next.type) {
-      case 'bad':
-        return route.request.isPlain
-          ? malformedError(route.request, next.reason)
-          : new RpcError(badJsonCode, next.reason);
-      case 'tooLong':
-        return new RpcError('ResourceExhausted', tooLargeText);
-      case 'empty':
-        return new Uint8Array(0);
-      case 'value':
-        try {
-          if (route.request.isPlain) checkPlainRequest(route.request, next.json);
-          return jsonToProtobuf(route.request, next.json);
-        } catch (error) {
-          if (error instanceof JsonError) return new RpcError(badJsonCode, error.message);
-          if (error instanceof RpcError) return error;
-          throw error;
-        }
+  #deliverValues(): void {
+    const call = this.#call;
+    if (call.hasEnded) return;
+    try {
+      while (!this.#isPaused && !this.#isInputClosed && !call.hasEnded) {
+        const next = this.#body.next(this.#isBodyComplete);
+        if (next.type === 'more') break;
+        call.upload.release();
+        this.#deliver(next);
+      }
+      call.upload.update(this.#body.partialBytes);
+      // Values would pile up while the method is paused, so reading stops. After the end, input is read and dropped.
+      call.upload.setPaused(this.#isPaused && !this.#isInputClosed && !call.hasEnded);
+    } catch (error) {
+      call.fail(toRpcError(error, this.#onBug));
     }
+  }
+
+  /** The method is invoked with the first valid value, or at the end of an empty body. */
+  #deliver(next: Parsed): void {
+    const isFirst = this.#sink === undefined;
+    if (next.type === 'empty') {
+      if (isFirst) this.#invoke();
+      this.#closeInput();
+      return;
+    }
+    // On a stream, etcd's gateway reports invalid JSON with the code Unknown.
+    const message = toProtobuf(this.#call.route, next, 'Unknown');
+    if (message instanceof RpcError) {
+      // A bad first value fails the call. As in etcd, a later one only ends the input, unless it is too long.
+      if (isFirst) this.#call.reject(message);
+      else if (next.type === 'tooLong') this.#call.fail(message);
+      this.#closeInput();
+      return;
+    }
+    if (isFirst) this.#invoke();
+    this.#sink?.message(message);
+  }
+
+  #invoke(): void {
+    this.#call.upload.setRunning(true);
+    const incoming: Incoming = {
+      listen: (sink) => (this.#sink = sink),
+      pause: () => (this.#isPaused = true),
+      resume: () => this.#resume(),
+    };
+    this.#method(incoming, this.#call, this.#call);
+  }
+
+  #resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    // Pending values are delivered asynchronously, so that the caller of `resume` is not re-entered.
+    setImmediate(() => this.#deliverValues());
+  }
+
+  #closeInput(): void {
+    this.#isInputClosed = true;
+    this.#body.close();
+    this.#sink?.end();
+  }
+}
+
+/** *Plain* requests are those of HTTP locks, which people write by hand. They get stricter checks (json/plain.ts). */
+function toProtobuf(route: Route, next: Parsed, badJsonCode: CodeName): Uint8Array | RpcError {
+  switch (next.type) {
+    case 'bad':
+      return route.request.isPlain
+        ? malformedError(route.request, next.reason)
+        : new RpcError(badJsonCode, next.reason);
+    case 'tooLong':
+      return new RpcError('ResourceExhausted', tooLargeText);
+    case 'empty':
+      return new Uint8Array(0);
+    case 'value':
+      try {
+        if (route.request.isPlain) checkPlainRequest(route.request, next.json);
+        return jsonToProtobuf(route.request, next.json);
+      } catch (error) {
+        if (error instanceof JsonError) return new RpcError(badJsonCode, error.message);
+        if (error instanceof RpcError) return error;
+        throw error;
+      }
   }
 }

@@ -6,6 +6,10 @@
  * A *team* has client files of its own, each with a certificate that names one user (src/proto/team.ts). Deleting that
  * user *withdraws* the file, whose calls then get an error that says so. The same holds for the *shared* client file,
  * which belongs to no team and names `sharedUser`.
+ *
+ * `checkAuth` wraps each method according to its kind. All wrappers call `countAndAuthenticate`, which adds the metrics
+ * to `authenticate`, where the decision is made.
+ *
  * Invariants: A1 (roles limit access).
  */
 import { parseTeamUser, sharedUser } from '../../../proto/team.ts';
@@ -56,7 +60,7 @@ export function checkAuth(api: Api, logins: Logins): Interceptor {
     if (method.kind === 'unary') return { kind: 'unary', call: checkUnary(method.call, auth) };
     if (method.kind === 'bidi') return { kind: 'bidi', call: checkBidi(method.call, auth) };
     const check = (ctx: CallContext): RpcError | undefined => {
-      const error = authenticateCall(auth, ctx);
+      const error = countAndAuthenticate(auth, ctx);
       return error && rpcError(error);
     };
     return withCheck(method, check);
@@ -65,20 +69,19 @@ export function checkAuth(api: Api, logins: Logins): Interceptor {
 
 function checkUnary(call: Unary, auth: MethodAuth): Unary {
   const { name, member, logins } = auth;
+  // etcd's unary Lock and Election methods report these errors with the code Unknown.
   const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
   const checked: Unary = (request, ctx, reply) => {
-    const error = authenticateCall(auth, ctx);
+    const error = countAndAuthenticate(auth, ctx);
     if (error === undefined) call(request, ctx, reply);
     else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
-  const afterBarrier = admitUnary(
-    (request, ctx, reply) =>
-      settle(
-        reply,
-        member.barrier(ctx).then(() => callUnary(checked, request, ctx)),
-      ),
-    auth.admission,
-  );
+  const checkedAfterBarrier: Unary = (request, ctx, reply) => {
+    const response = member.barrier(ctx).then(() => callUnary(checked, request, ctx));
+    settle(reply, response);
+  };
+  // A request stays in memory while it waits for the barrier, so it counts against its client's limit meanwhile.
+  const afterBarrier = admitUnary(checkedAfterBarrier, auth.admission);
   return (request, ctx, reply) => {
     // Another member may have issued the token for a new password that this one has not applied yet. The token must not
     // be rejected for that, so this member first catches up through a read barrier.
@@ -91,7 +94,7 @@ function checkUnary(call: Unary, auth: MethodAuth): Unary {
 function checkBidi(call: BidiStream, auth: MethodAuth): BidiStream {
   const { name, logins, metrics, audit } = auth;
   return (incoming, outgoing, ctx) => {
-    const error = authenticateCall(auth, ctx);
+    const error = countAndAuthenticate(auth, ctx);
     if (error === undefined) {
       // A lock's holder may send nothing but renewals, on a stream that stays open. So each request on a stream counts
       // as a use: it restarts the TTL of the token or, without credentials, is counted as anonymous.
@@ -99,6 +102,7 @@ function checkBidi(call: BidiStream, auth: MethodAuth): BidiStream {
       const action = isAnonymous ? (): void => countIfAnonymous(auth, ctx) : logins.tokenRefresher(ctx);
       call(action === undefined ? incoming : beforeEachRequest(incoming, action), outgoing, ctx);
     } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
+      // The metrics interceptor records only the refusals that end an RPC, and this stream stays open.
       metrics.access.rejected(metricReasons[error]);
       audit.refusal(name, metricReasons[error], ctx);
       rejectWatchers(auth, error, incoming, outgoing);
@@ -115,9 +119,10 @@ function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
   const message = (bytes: Uint8Array): void => {
     if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
-      // If authentication has been disabled since, a new stream would be accepted, so the client is made to open one. A
-      // team's certificate is refused then too.
-      if (api.member.state.authorizer.enabled || error === 'teamWithdrawn') {
+      // If authentication has been disabled since, a new stream would be accepted, so the client is made to open one.
+      // That would not help a team, whose certificate is also refused without authentication.
+      const wouldRefuseNewStream = api.member.state.authorizer.enabled || error === 'teamWithdrawn';
+      if (wouldRefuseNewStream) {
         outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
       } else {
         outgoing.fail(rpcError('usersChanged'));
@@ -144,14 +149,15 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
   };
 }
 
-function authenticateCall(auth: MethodAuth, ctx: CallContext): AuthFailure | undefined {
+function countAndAuthenticate(auth: MethodAuth, ctx: CallContext): AuthFailure | undefined {
   const { name, level, member, logins, metrics } = auth;
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it
   // reports that condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   countIfAnonymous(auth, ctx);
   const { certificateName } = ctx;
-  if (certificateName !== undefined && !member.state.users.enabled) metrics.access.recordCertificate(certificateName);
+  const isEnabled = member.state.authorizer.enabled;
+  if (certificateName !== undefined && !isEnabled) metrics.access.recordCertificate(certificateName);
   return authenticate(member, logins, ctx, level);
 }
 
@@ -168,26 +174,37 @@ export function authenticate(
   level: AccessLevel,
 ): AuthFailure | undefined {
   const { authorizer } = member.state;
+  if (!authorizer.enabled) return identifyWhileDisabled(logins, ctx);
   const { certificateName } = ctx;
-  if (!authorizer.enabled) {
-    if (certificateName === undefined) return undefined;
-    // Without authentication, nothing would keep a team to its namespace, or tell that its file was withdrawn. So a
-    // team's certificate is refused.
-    if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
-    ctx.caller = logins.certificateCaller(certificateName);
-    return undefined;
-  }
   // Old data, such as a copied directory, may still have the user of a withdrawn file.
   if (certificateName !== undefined && member.options.withdrawnUsers?.has(certificateName)) return 'teamWithdrawn';
+  // A unary RPC has waited for a barrier in this case (`checkUnary`). Others get an error that their clients retry.
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
-  if (caller === 'permissionDenied' && parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
-  if (caller === 'permissionDenied' && certificateName === sharedUser) return 'sharedWithdrawn';
-  if (typeof caller === 'string') return caller;
+  if (caller === 'badAuthToken') return caller;
+  if (caller === 'permissionDenied') return unknownUserError(certificateName);
+  // `caller` is undefined for an RPC without credentials, which the authorizer denies below.
   ctx.caller = caller;
   if (caller !== undefined) member.fileUses.record(caller.user, ctx.peer, member.clock.nowMs());
   const denial = level === 'root' ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
   return denial === undefined ? undefined : toAuthError(denial);
+}
+
+/** While authentication is disabled, everyone but a team is accepted. */
+function identifyWhileDisabled(logins: Logins, ctx: CallContext): AuthError | undefined {
+  const { certificateName } = ctx;
+  if (certificateName === undefined) return undefined;
+  // Nothing would keep a team to its namespace, or tell whether its file was withdrawn. So it counts as withdrawn.
+  if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
+  // Authentication may be enabled while the RPC is open. It then needs a caller to continue.
+  ctx.caller = logins.certificateCaller(certificateName);
+  return undefined;
+}
+
+/** The error for credentials that name no existing user. A client file's user is missing because it was withdrawn. */
+function unknownUserError(certificateName: string | undefined): AuthError {
+  if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
+  return certificateName === sharedUser ? 'sharedWithdrawn' : 'permissionDenied';
 }
 
 function isAuthError(error: AuthFailure): error is AuthError {

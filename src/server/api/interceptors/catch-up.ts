@@ -3,7 +3,18 @@
  * (docs/internals/api.md#catching-up). New gRPC connections become ready late, so that load balancers choose other
  * members. An RPC that arrives anyway is refused in a way that its client retries, and its connection is shut down, so
  * that the retry goes elsewhere.
- * While the member does not know yet how far behind it is, RPCs are *held* instead: they wait here.
+ *
+ * A catch-up `isInProgress` in three of `CatchUp`'s phases. In `checking`, the member does not know yet how far behind
+ * it is, so RPCs are *held*: they wait here for the next phase. The other two have a `refusal`, which is their error.
+ *
+ *     RPC                         checking    behind     outOfSpace
+ *     renewal                     runs        refused    runs while authentication is disabled
+ *     txn that releases a lock    held        runs       runs
+ *     snapshot                    runs        runs       refused
+ *     local member list           runs        runs       runs
+ *     any other                   held        refused    refused
+ *
+ * Methods with the trait `catchUp: 'served'` always run. `isServed` has two exceptions to the table.
  * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
  * granted).
  */
@@ -24,8 +35,9 @@ import { clientVersionKey } from './clients.ts';
 /**
  * gRPC clients use a connection only once the server has sent its HTTP/2 preface. Returns undefined if that may be sent
  * at once. Otherwise the promise resolves when the member serves again, or after a delay, so that operators can still
- * query it. Behind a load balancer, the lock holders that this member has just sent away may reach it again, with
- * leases that are about to expire. So the delay is short at first, and grows with the time since the member served.
+ * query it. Behind a load balancer, the lock holders that this member has just sent away may reach it again. Their
+ * leases are about to expire, and a long delay would keep them from renewing elsewhere in time. So the delay is short
+ * at first, and grows with the time since the member served.
  */
 export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefined {
   if (!catchUp.isInProgress) return undefined;
@@ -35,8 +47,11 @@ export function delayPreface({ catchUp, clock }: Member): Promise<void> | undefi
       unsubscribe();
       resolve();
     };
-    const timer = clock.after(attemptMs(catchUp.msSinceServing), finish);
-    const unsubscribe = catchUp.onChange(() => catchUp.isInProgress || finish());
+    const delayMs = attemptMs(catchUp.msSinceServing);
+    const timer = clock.after(delayMs, finish);
+    const unsubscribe = catchUp.onChange(() => {
+      if (!catchUp.isInProgress) finish();
+    });
   });
 }
 
@@ -61,13 +76,11 @@ export function checkCatchUp(api: Api): Interceptor {
   return (method, name) => {
     if (traitsOf(name).catchUp === 'served') return method;
     const isKeepAlive = name.endsWith('KeepAlive') || name === renewLockMethod;
-    /**
-     * Whether the RPC may run now. During a catch-up, only renewals, releases of locks, snapshots and the local member
-     * list may, each under a condition. `request` is given only for unary RPCs.
-     */
+    /** Whether the RPC may run now, by the table at the top. `request` is given only for unary RPCs. */
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
-      // The leader responds to renewals, and they have no time to wait.
+      // Renewals have no time to wait, and it is the leader that decides them. The exception is a suspended
+      // member, whose state is corrupt or missing, and must not be served at all.
       if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
       if (name === txnMethod) return forwardsRelease(member, ctx, request as Uint8Array);
       // A member that is out of space may have stopped applying the log. Its snapshots would replace good backups.
@@ -81,7 +94,7 @@ export function checkCatchUp(api: Api): Interceptor {
           call: (request, ctx, reply) => {
             if (isServed(ctx, request)) return method.call(request, ctx, reply);
             const run = (): void => method.call(request, ctx, reply);
-            held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => reply.failed(error) });
+            held.holdOrRefuse({ ctx, method, requestBytes: request.length, run, fail: (error) => reply.failed(error) });
           },
         };
       case 'serverStream':
@@ -90,7 +103,13 @@ export function checkCatchUp(api: Api): Interceptor {
           call: (request, outgoing, ctx) => {
             if (isServed(ctx)) return method.call(request, outgoing, ctx);
             const run = (): void => method.call(request, outgoing, ctx);
-            held.add({ ctx, method, requestBytes: request.length, run, fail: (error) => outgoing.fail(error) });
+            held.holdOrRefuse({
+              ctx,
+              method,
+              requestBytes: request.length,
+              run,
+              fail: (error) => outgoing.fail(error),
+            });
           },
         };
       case 'bidi':
@@ -99,7 +118,7 @@ export function checkCatchUp(api: Api): Interceptor {
           call: (incoming, outgoing, ctx) => {
             if (isServed(ctx)) return method.call(incoming, outgoing, ctx);
             const run = pauseUntilStarted(incoming, (resumed) => method.call(resumed, outgoing, ctx));
-            held.add({ ctx, method, requestBytes: 0, run, fail: (error) => outgoing.fail(error) });
+            held.holdOrRefuse({ ctx, method, requestBytes: 0, run, fail: (error) => outgoing.fail(error) });
           },
         };
     }
@@ -107,11 +126,13 @@ export function checkCatchUp(api: Api): Interceptor {
 }
 
 /**
- * Whether to pass on a txn that releases a lock, although other requests are refused. This member may still forward the
- * renewals that keep the lock's key alive, so it must forward the deletion too, or an unused lock would stay held
- * (V14). The deletion takes effect even if this member does not get to apply it and respond. Like any write, it is
- * authorized when it is applied, so this member's outdated users do no harm (A1). Go's clientv3 would not repeat it
- * after a timeout, so that client is sent to another member instead.
+ * Whether to pass on a txn that releases a lock, although other requests are refused. A keep-alive stream that was open
+ * before may still renew the lock's lease, so without the deletion an unused lock would stay held (V14). In `checking`,
+ * nothing is refused yet, and the txn is held like any other.
+ *
+ * The deletion takes effect even if this member does not get to apply it and respond. Like any write, it is authorized
+ * when it is applied, so this member's outdated users do no harm (A1). Go's clientv3 would not repeat it after a
+ * timeout, so that client is sent to another member instead.
  */
 function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array): boolean {
   return catchUp.refusal !== undefined && !isClientv3(ctx) && isReleaseRequest(txn);
@@ -140,12 +161,13 @@ class HeldCalls {
 
   constructor(api: Api) {
     this.#api = api;
+    // Calls are held only in `checking`, so any change of the phase ends their wait.
     api.member.catchUp.onChange(() => {
       for (const [call, arrivedMs] of [...this.#calls]) this.#release(call, arrivedMs);
     });
   }
 
-  add(call: HeldCall): void {
+  holdOrRefuse(call: HeldCall): void {
     const { catchUp, clock } = this.#api.member;
     const bytes = requestWeight(call.requestBytes);
     if (catchUp.refusal !== undefined || this.#bytes + bytes > waitingBytesMax) refuse(call, catchUp);
@@ -211,7 +233,7 @@ function pauseUntilStarted(incoming: Incoming, start: (resumed: Incoming) => voi
   });
   incoming.pause();
   return () => {
-    // Transports resume asynchronously, so the early requests are delivered first.
+    // Transports resume asynchronously, so no new request can overtake the early ones, which are delivered below.
     incoming.resume();
     start({ listen: (listener) => (sink = listener), pause: () => incoming.pause(), resume: () => incoming.resume() });
     for (const deliver of early.splice(0)) deliver();

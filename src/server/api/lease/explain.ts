@@ -5,7 +5,7 @@
  *
  * It has three sources. `leaseHistory` has revocations and *incidents*, such as leader changes and stalls, on a clock
  * that starts with the member and now reads `leaseHistory.hostMs`. `leaseCallers` has the last renewal of each lease,
- * and `lostLeases` the result of pinging its client at the expiry. These two use `member.clock`.
+ * and `lostLeases` the last one before its expiry, and the result of pinging its client. These two use `member.clock`.
  */
 import { toBytes } from '../../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../../core/node/lease-history.ts';
@@ -57,6 +57,7 @@ export function explainService({ member, headers }: Api): ServiceMethods {
   return {
     '/leasehold.v1.Lease/Explain': unary('Explain', async (request, ctx) => {
       const id = toBigInt(request.id);
+      // A team is kept to its own leases, even after their end. The keys of a live lease are checked later.
       if (!member.state.authorizer.isVisible(ctx.caller, id)) throwIfDenied('permissionDenied');
       const life = await describeLiveLease(member, id, ctx);
       // If the lease has just expired, its client is being pinged. The result of that belongs in the report.
@@ -84,8 +85,8 @@ export function explainService({ member, headers }: Api): ServiceMethods {
 }
 
 /**
- * Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. `leftMs`
- * is at least 1, because 0 means that the leader did not respond.
+ * Returns the lease's granted and remaining TTL and its last attached key, or undefined if it does not exist. If the
+ * leader does not respond, the TTLs are omitted, which clients read as 0. So a known `leftMs` is at least 1.
  */
 async function describeLiveLease(
   member: Member,
@@ -93,6 +94,7 @@ async function describeLiveLease(
   { caller, signal, timeoutMs = leaderTimeoutMs, peer }: CallContext,
 ): Promise<Sparse<Message<'LeaseLife'>> | undefined> {
   const ttl = await member.timeToLive(id, { caller, signal, timeoutMs: Math.min(timeoutMs, leaderTimeoutMs) });
+  // A long command, such as the revocation of a lease with many keys, may be only partly applied.
   await member.whenFullyApplied();
   const { lessor, authorizer } = member.state;
   const slot = lessor.slotOf(id);
@@ -118,6 +120,7 @@ function describeRevocation(
   const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
     cause: causes[cause],
+    // The time of a revocation that was replayed at this boot is unknown. Its `atMs` is 0, so this gives the uptime.
     agoMs: Math.floor(member.leaseHistory.hostMs - revocation.atMs),
     grantedMs,
     lateMs: Math.round(revocation.lateMs),
@@ -154,26 +157,31 @@ function describeRenewals(
   const nowMs = member.clock.nowMs();
   // In the response, 0 means that there was no such event.
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
-  const revokedMs = revocation ? revocationTimeMs(member.leaseHistory, revocation, nowMs) : Number.POSITIVE_INFINITY;
+  const revokedMs = revocation && revocationTimeMs(member.leaseHistory, revocation, nowMs);
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
-  const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
-  // The client may have tried to renew the lease after its end. Such an attempt does not count as a renewal.
-  const renewal =
-    lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= revokedMs ? lastAttempt : undefined);
-  // The client has returned once it responds late to the ping, or tries to renew the lease after its end. This is the
-  // earlier of those times, or Infinity if there is neither.
-  const returnedMs = Math.min(
-    ...[lost?.ping.returnedMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
-  );
-  if (renewal === undefined && !Number.isFinite(returnedMs)) return undefined;
+  const lost = revocation && member.lostLeases.get(id);
+  // The client may have tried to renew the lease after its end. That is no renewal, but it has replaced the last real
+  // one in `leaseCallers`. So the copy that `lostLeases` took at the expiry is preferred.
+  const isAttemptLate = revokedMs !== undefined && lastAttempt !== undefined && lastAttempt.atMs > revokedMs;
+  const renewal = lost?.renewal ?? (isAttemptLate ? undefined : lastAttempt);
+  // The client has returned once it responds late to the ping, or tries to renew the lease after its end.
+  const returnedMs =
+    revokedMs === undefined ? undefined : earliestAfter(revokedMs, [lost?.ping.returnedMs, lastAttempt?.atMs]);
+  if (renewal === undefined && returnedMs === undefined) return undefined;
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
   return {
     ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
     firstAgoMs: renewal && ago(renewal.firstMs),
     heardAgoMs: lost?.ping.heardMs === undefined ? undefined : ago(lost.ping.heardMs),
     client: renewal && clientStates[clientStateOf(renewal.caller, lost?.ping)],
-    backAgoMs: Number.isFinite(returnedMs) ? ago(returnedMs) : undefined,
+    backAgoMs: returnedMs === undefined ? undefined : ago(returnedMs),
   };
+}
+
+/** Returns the earliest time after `startMs`, if any. A time of 0, like undefined, means that there was no event. */
+function earliestAfter(startMs: number, timesMs: readonly (number | undefined)[]): number | undefined {
+  const later = timesMs.filter((ms) => ms !== undefined).filter((ms) => ms > 0 && ms > startMs);
+  return later.length === 0 ? undefined : Math.min(...later);
 }
 
 /** Only root may see the addresses and names of other clients. */

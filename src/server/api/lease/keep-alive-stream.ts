@@ -1,6 +1,6 @@
 /**
  * Serves a keep-alive stream: the client sends lease ids, and gets the TTL of each back once the leader has renewed it.
- * An unknown or expired lease gets TTL 0, and the stream stays open.
+ * An unknown or expired lease gets TTL 0, and the stream stays open. Only the leader decides that (L2, L3).
  *
  * A request passes four stages, which are the sections of `KeepAliveStream`:
  *
@@ -56,6 +56,7 @@ export class Renewal implements LeaseQueryInput {
   isComplete = false;
   /** The TTL as it is sent (see `KeepAliveFormat.toWireTtl`); 0 if the lease does not exist. */
   wireTtl = 0;
+  /** With `id`, these two make it the `PreviousRenewal` of the stream's next one. */
   grantedMs = 0;
   receivedMs = 0;
 
@@ -122,7 +123,11 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   /** Tells when the connection last received data. It is copied from `#caller`, because every request reads it. */
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
-  /** The last permit, which may cover further requests. */
+  /**
+   * The latest permit. It *covers* further requests until it is used up or one of its renewals has finished. Each
+   * renewal takes it with `use`, and returns it with `finish`. The last to finish releases it, so the stream can simply
+   * replace it by the next. Only a permit that no renewal has taken is released by the stream, in `start`.
+   */
   #permit: SharedPermit | undefined;
   /** Requests waiting for admission, oldest first. Reading pauses meanwhile, so more than one is rare. */
   #queued: Uint8Array[] | undefined;
@@ -158,6 +163,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
 
   // ── 1. getting a permit ──
 
+  /** Implements `Sink`, as do `messageIn` and `end`: the transport calls them. */
   message(bytes: Uint8Array): void {
     this.messageIn(bytes, 0, bytes.length);
   }
@@ -179,7 +185,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#shared.admission.renewals.submit(this.#client.renewals, costUs, this);
   }
 
-  /** Receives the permit for the oldest queued request, and reads that. */
+  /** Implements `Task`: the fair queue grants the permit for the oldest queued request, which is now read. */
   start(permit: Permit): void {
     const request = this.#queued?.shift();
     if (this.#queued?.length === 0) this.#queued = undefined;
@@ -196,7 +202,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#endIfDone();
   }
 
-  /** Called when a queued request has waited too long for admission. */
+  /** Implements `Task`: a queued request has waited too long for its permit. */
   timedOut(): void {
     this.#outgoing.fail(unavailableError('timedOut'));
   }
@@ -250,8 +256,10 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#submitDelayed();
     // Only a renewal that has time to spare is delayed. It may have used that up while it waited for a permit, so this
     // judges by the current time, and not by that of its arrival.
-    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, member.clock.nowMs())) {
+    const isOnlyPending = this.#pending.length === 1;
+    if (isOnlyPending && isPeriodic(this.#previous, renewal.id, member.clock.nowMs())) {
       this.#delayed = renewal;
+      // If this renewal is submitted sooner, the callback finds none, or a later one, whose delay it merely shortens.
       delay.add(() => this.#submitDelayed());
     } else member.renew(renewal);
   }
@@ -315,12 +323,14 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
   /** Removes and returns the renewals whose responses can be sent. Results usually come in order. */
   #takeCompleted(): readonly Renewal[] {
     const pending = this.#pending;
-    let front = 0;
-    while (front < pending.length && (pending[front] as Renewal).isComplete) front++;
-    if (front < this.#completedCount) return this.#takeCompletedOutOfOrder();
+    let leadingCount = 0;
+    while (leadingCount < pending.length && (pending[leadingCount] as Renewal).isComplete) leadingCount++;
+    const hasCompleteBehindIncomplete = leadingCount < this.#completedCount;
+    if (hasCompleteBehindIncomplete) return this.#takeCompletedOutOfOrder();
     this.#completedCount = 0;
-    this.#pending = front === pending.length ? noRenewals : pending.slice(front);
-    return front === pending.length ? pending : pending.slice(0, front);
+    const areAllComplete = leadingCount === pending.length;
+    this.#pending = areAllComplete ? noRenewals : pending.slice(leadingCount);
+    return areAllComplete ? pending : pending.slice(0, leadingCount);
   }
 
   /** Other leases may overtake a renewal that has no result yet, but later renewals of the same lease may not. */
@@ -350,6 +360,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     else this.#incoming.resume();
   }
 
+  /** The client has half-closed the stream. */
   end(): void {
     this.#isHalfClosed = true;
     this.#endIfDone();
@@ -361,6 +372,7 @@ class KeepAliveStream implements Sink, LeaseIdSink, Task {
     this.#outgoing.end();
   }
 
+  /** Renewals under way, even a delayed one, continue. They finish their permits as usual, and send no response. */
   #close(): void {
     this.#isClosed = true;
     this.#queued = undefined;

@@ -1,7 +1,7 @@
 /**
  * Diagnoses leases that expired although a client had been renewing them through this member, for the log and for
- * Lease/Explain. `poll` follows the revocations in `LeaseHistory`, which are numbered in sequence. For each expiry, it
- * pings the connection that last renewed the lease. It does so at once, because the client may return later.
+ * Lease/Explain. `LostLeases` follows the revocations in `LeaseHistory`, which are numbered in sequence. For each
+ * expiry, `Pinger` pings the connection that last renewed the lease. It does so at once, because the client may return.
  *
  * Neither a paused process nor a partitioned one responds, but the host of a paused process still acknowledges TCP
  * segments. So if no response comes, the kernel's TCP state tells the two apart.
@@ -35,7 +35,7 @@ export type ClientState = PingState | 'refused' | 'closedOrRefused';
 export interface ClientPing {
   readonly liveness: ConnectionLiveness | undefined;
   readonly startedMs: number;
-  /** When the client had last sent data before the ping. */
+  /** When the client had last sent data before the ping. Lease/Explain reports it. */
   readonly heardMs: number | undefined;
   /** Whether the client's user no longer existed. */
   readonly isUserRemoved: boolean;
@@ -68,15 +68,14 @@ export class LostLeases {
   readonly #leaseHistory: LeaseHistory;
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
-  readonly #isAcknowledged: TcpCheck;
-  readonly #isRemoved: (user: string) => boolean;
-  /** The last renewal and the ping of each recent expiry, by its sequence number modulo `revocationsMax`. */
+  readonly #pinger: Pinger;
+  /**
+   * Two rings, indexed by the sequence number of a revocation modulo `revocationsMax`. Both have an entry if the lease
+   * expired and had a client here, and neither has otherwise. A lease's grant counts as its `LastRenewal` until it is
+   * really renewed.
+   */
   readonly #renewals: (LastRenewal | undefined)[] = [];
-  readonly #pingsByRevocation: (ClientPing | undefined)[] = [];
-  /** Outstanding pings, oldest first. */
-  #pings: ClientPing[] = [];
-  /** The latest ping of each connection. */
-  readonly #latestPings = new WeakMap<ConnectionLiveness, ClientPing>();
+  readonly #pings: (ClientPing | undefined)[] = [];
   /** Sequence numbers of the next revocation for `poll` and for `takeDiagnosed`. */
   #nextUnexamined = 0;
   #nextUnreported = 0;
@@ -88,11 +87,10 @@ export class LostLeases {
     isAcknowledged: TcpCheck,
     isRemoved: (user: string) => boolean,
   ) {
-    this.#isRemoved = isRemoved;
     this.#leaseHistory = leaseHistory;
     this.#callers = callers;
     this.#clock = clock;
-    this.#isAcknowledged = isAcknowledged;
+    this.#pinger = new Pinger(isAcknowledged, isRemoved);
   }
 
   /** Starts pings for newly expired leases and updates the outstanding ones. Call it several times a second. */
@@ -101,9 +99,7 @@ export class LostLeases {
     const { count } = this.#leaseHistory;
     const last = Math.min(count, this.#nextUnexamined + revocationsPerPoll);
     for (; this.#nextUnexamined < last; this.#nextUnexamined++) this.#examine(this.#nextUnexamined, nowMs);
-    const pings = this.#pings.slice(-pingsMax);
-    this.#pings = [];
-    for (const ping of pings) if (this.#updatePing(ping, nowMs) === 'outstanding') this.#pings.push(ping);
+    this.#pinger.poll(nowMs);
   }
 
   get(id: LeaseId): LostLease | undefined {
@@ -118,13 +114,13 @@ export class LostLeases {
     const nowMs = this.#clock.nowMs();
     const leases: LostLease[] = [];
     let omitted = 0;
+    // Revocations whose entries the rings have overwritten are skipped, and not counted as omitted.
     this.#nextUnreported = Math.max(this.#nextUnreported, this.#nextUnexamined - revocationsMax);
     for (; this.#nextUnreported < this.#nextUnexamined; this.#nextUnreported++) {
       const position = this.#nextUnreported % revocationsMax;
-      // There is no record unless the lease expired and had a client here. If it was never renewed, it is of the grant.
       const wasRenewedHere = this.#renewals[position]?.caller.isGrant === false;
       if (!wasRenewedHere) continue;
-      if (this.#isPending(this.#pingsByRevocation[position] as ClientPing, nowMs)) break;
+      if (isPending(this.#pings[position] as ClientPing, nowMs)) break;
       const lost = leases.length < countMax ? this.#getBySequence(this.#nextUnreported) : undefined;
       if (lost === undefined) omitted++;
       else leases.push(lost);
@@ -134,41 +130,63 @@ export class LostLeases {
 
   /** Resolves when the ping is no longer pending. */
   async waitForPing({ ping }: LostLease): Promise<void> {
-    while (this.#isPending(ping, this.#clock.nowMs())) {
+    while (isPending(ping, this.#clock.nowMs())) {
       await new Promise<void>((resolve) => this.#clock.after(pingPollMs, resolve));
       this.poll();
     }
-  }
-
-  #isPending({ liveness, state, startedMs }: ClientPing, nowMs: number): boolean {
-    return liveness !== undefined && state === 'unknown' && nowMs - startedMs < pendingMsMax;
   }
 
   #examine(sequence: number, nowMs: number): void {
     const id = this.#leaseHistory.expiredIdAt(sequence);
     const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
     this.#renewals[sequence % revocationsMax] = renewal;
-    this.#pingsByRevocation[sequence % revocationsMax] = renewal && this.#startPing(renewal.caller, nowMs);
+    this.#pings[sequence % revocationsMax] = renewal && this.#pinger.start(renewal.caller, nowMs);
   }
 
   #getBySequence(sequence: number): LostLease | undefined {
     if (sequence < 0 || sequence >= this.#nextUnexamined) return undefined;
     const revocation = this.#leaseHistory.revocationAt(sequence);
     const renewal = this.#renewals[sequence % revocationsMax];
-    const ping = this.#pingsByRevocation[sequence % revocationsMax];
+    const ping = this.#pings[sequence % revocationsMax];
     if (revocation === undefined || renewal === undefined || ping === undefined) return undefined;
     const revokedMs = revocationTimeMs(this.#leaseHistory, revocation, this.#clock.nowMs());
     return { revocation, revokedMs, renewal, ping };
+  }
+}
+
+function isPending({ liveness, state, startedMs }: ClientPing, nowMs: number): boolean {
+  return liveness !== undefined && state === 'unknown' && nowMs - startedMs < pendingMsMax;
+}
+
+/** Starts pings, and takes each `ClientPing` through its two stages. */
+class Pinger {
+  readonly #isAcknowledged: TcpCheck;
+  readonly #isRemoved: (user: string) => boolean;
+  /** Oldest first. */
+  #outstanding: ClientPing[] = [];
+  /** The latest ping of each connection. */
+  readonly #latestPings = new WeakMap<ConnectionLiveness, ClientPing>();
+
+  constructor(isAcknowledged: TcpCheck, isRemoved: (user: string) => boolean) {
+    this.#isAcknowledged = isAcknowledged;
+    this.#isRemoved = isRemoved;
+  }
+
+  poll(nowMs: number): void {
+    const pings = this.#outstanding.slice(-pingsMax);
+    this.#outstanding = [];
+    for (const ping of pings) if (this.#updatePing(ping, nowMs) === 'outstanding') this.#outstanding.push(ping);
   }
 
   /**
    * Reuses the connection's latest ping if there is a recent one. A ping also records whether the user was removed, and
    * that can differ between the leases of a connection, so it is reused only if that is the same.
    */
-  #startPing({ liveness, user }: LeaseCaller, nowMs: number): ClientPing {
+  start({ liveness, user }: LeaseCaller, nowMs: number): ClientPing {
     const latest = liveness && this.#latestPings.get(liveness);
     const isUserRemoved = this.#isRemoved(user);
-    if (latest?.isUserRemoved === isUserRemoved && nowMs - latest.startedMs < pingTimeoutMs) return latest;
+    const isRecent = latest !== undefined && nowMs - latest.startedMs < pingTimeoutMs;
+    if (isRecent && latest.isUserRemoved === isUserRemoved) return latest;
     const ping: ClientPing = {
       liveness,
       startedMs: nowMs,
@@ -182,7 +200,7 @@ export class LostLeases {
     this.#latestPings.set(liveness, ping);
     if (this.#updatePing(ping, nowMs) === 'outstanding') {
       liveness.ping();
-      this.#pings.push(ping);
+      this.#outstanding.push(ping);
     }
     return ping;
   }
@@ -215,8 +233,9 @@ export class LostLeases {
 
 /**
  * Combines the ping with what is known of the client's access. If its user was deleted, another member may have refused
- * one of its calls, upon which it gave up the lease or exited. A client that responds could otherwise have kept
- * renewing, so it counts as refused. One whose connection is closed may have been refused too, or killed before that.
+ * one of its calls, upon which it gave up the lease or exited. So the ping of a deleted user means something else:
+ * - `responsive`: the client runs and reaches this member, yet it stopped renewing. It counts as refused.
+ * - `closed`: it may have exited after a refusal, or have been killed before that.
  */
 export function clientStateOf(caller: LeaseCaller, ping: ClientPing | undefined): ClientState {
   if (caller.isRefused) return 'refused';
@@ -226,9 +245,10 @@ export function clientStateOf(caller: LeaseCaller, ping: ClientPing | undefined)
 }
 
 /**
- * Converts the time of a revocation from the history's clock to the member's `HostClock`. At the node's last turn, the
- * former read `history.hostMs` and the latter `history.monoMs`, which is undefined before the first turn.
+ * Converts the time of a revocation from the node's clock to the API's (`member.clock`, which reads `nowMs`). The
+ * history has read both at the node's last turn. Before the first turn, `monoMs` is undefined.
  */
 export function revocationTimeMs(history: LeaseHistory, { atMs }: RevocationRecord, nowMs: number): number {
-  return (history.monoMs ?? nowMs) - (history.hostMs - atMs);
+  const { hostMs: lastTurnOnNodeClockMs, monoMs: lastTurnOnApiClockMs = nowMs } = history;
+  return lastTurnOnApiClockMs - (lastTurnOnNodeClockMs - atMs);
 }

@@ -2,9 +2,17 @@
  * Takes one Lock, Campaign or Acquire RPC through the lock's wait queue. As in etcd, the queue consists of the keys
  * `NAME/LEASE`, ordered by create revision, and the first one holds the lock.
  *
- * 1. `start` creates the call's key. If it is first, the call succeeds at once.
- * 2. Otherwise the call is idle until the key before it, or its own, is deleted. It then checks its position again.
- * 3. This member's state may be stale, so a key that is first is checked once more after a read barrier (F3).
+ * `start` writes the call's key. If that is first, the call succeeds at once. Otherwise `#checkPosition` runs, and
+ * again after each of the first three cases:
+ *
+ *     the key is                             the call
+ *     behind another                         is idle until the key before it, or its own, is deleted
+ *     first in this member's state           passes a read barrier, because that state may be stale (F3)
+ *     first, but another call wrote it last  rewrites it (see below), and succeeds if it is still first
+ *     first after a barrier                  succeeds
+ *     deleted                                ends with 'gone'
+ *
+ * A write passes through the log, so its result is never stale. A key that a write finds to be first needs no barrier.
  *
  * Calls with the same lease share a key, even on different members. Suppose that a call times out, and the client's
  * retry gets the lock. The late cleanup of the first call must not delete that key (F10). So the key of a failed call
@@ -43,7 +51,7 @@ import type { LagMonitor } from './lag-monitor.ts';
 
 export interface AcquireRequest {
   readonly name: Uint8Array;
-  /** With NO_LEASE, the server grants a lease. */
+  /** With NO_LEASE, `LockQueues` grants a lease, and passes that on to `AcquireCall`. */
   readonly lease: LeaseId;
   /** The value of a Campaign. A Lock has none, and keeps the value of a key that is already in the queue. */
   readonly value: Uint8Array | undefined;
@@ -118,22 +126,25 @@ export class AcquireCall {
       grantTtlMs === undefined
         ? joinCommand(prefix, lease, value)
         : grantAndJoinCommand(prefix, { id: lease, ttlMs: grantTtlMs }, value);
-    // Only a write with a known outcome can be undone, so the member waits for it beyond the client's deadline.
+    // Only a write with a known outcome can be undone, so this RPC's writes wait for the member's own timeout instead
+    // of the client's. The client's deadline still ends the call, which `hasCallEnded` shows.
     this.#ctx.timeoutMs = undefined;
     // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins
     // again.
     for (;;) {
       const { result, revision } = await this.#write(join);
-      const { candidate, created, first } = parseJoinResult(prefix, lease, result, revision);
+      const { candidate, created, first: wasFirstAtJoin } = parseJoinResult(prefix, lease, result, revision);
       this.#candidate = candidate;
       this.#joinRevision = revision;
       if (created) {
         this.#writeRevision = revision;
         if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
-        return first ? this.#onAcquired(revision) : this.#wait();
+        return wasFirstAtJoin ? this.#onAcquired(revision) : this.#wait();
       }
       const position = await this.#rewrite(value);
-      if (position === 'first') return this.#onAcquired(first ? revision : this.#writeRevision);
+      // Unlike above, the call succeeds even if it has ended (see `#rewrite`). It reports when the key was first seen
+      // at the front, which was at the join or else at the rewrite.
+      if (position === 'first') return this.#onAcquired(wasFirstAtJoin ? revision : this.#writeRevision);
       if (position === 'waiting') return this.#wait();
     }
   }
@@ -147,6 +158,9 @@ export class AcquireCall {
    * Writes a key that another call wrote last, and returns its position. If the key is first, the other call may hold
    * the lock already. This call is now the last writer, so its failure would delete the key, and take the lock from
    * that holder. After 'first', it must therefore succeed, even if its client has gone.
+   *
+   * If the write times out but is applied, `#writeRevision` is not the key's last write. The cleanup then deletes
+   * nothing, and the key stays until it is unlocked or its lease ends.
    */
   async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
     const candidate = this.#candidate as Candidate;
@@ -154,11 +168,12 @@ export class AcquireCall {
     if (!result.succeeded) return 'gone';
     this.#writeRevision = revision;
     if (isFirstAfter(result, candidate.createRevision)) return 'first';
-    // An older key under the prefix need not belong to the queue; it may be data. The txn cannot tell, but the state
-    // can. If another call has written the key since, this call's cleanup cannot delete it, so it may safely wait.
+    // The txn has seen an older key under the prefix. That may be an application's key, such as `NAME/config`, which is
+    // not in the queue. The state tells them apart, and is recent enough because it includes this write.
     const { state } = this.#member;
-    const isFirst = modRevisionOf(state, candidate) === revision && predecessorOf(state, candidate) === undefined;
-    return isFirst ? 'first' : 'waiting';
+    const isLastWriter = modRevisionOf(state, candidate) === revision;
+    // If another call has written the key since, this call's cleanup cannot delete it, so it may safely wait.
+    return isLastWriter && predecessorOf(state, candidate) === undefined ? 'first' : 'waiting';
   }
 
   #wait(): void {
@@ -194,18 +209,19 @@ export class AcquireCall {
     this.#member.scheduler.runSoon('request', () => this.#checkPosition(confirmed), this.#ctx.peer).catch(this.#fail);
   }
 
+  /** Handles the cases in the table at the top. What it throws fails the call. */
   #checkPosition(confirmed: boolean): void {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     const { state, catchUp } = this.#member;
     if (catchUp.phase === 'outOfSpace') throw rpcError('memberLacksSpace');
     if (this.#memberLags) throw rpcError('memberLags');
     if (state.authorizer.enabled) this.#checkPermissions();
-    this.#isIdle = true;
+    // If the key must wait, `check` also arranges for `#wake` to be called.
     const position = (this.#queueWaiter as QueueWaiter).check(state);
-    if (position === 'waiting' && this.#isWaitOver) throw rpcError('lockHeld');
-    if (position === 'waiting') return;
-    this.#isIdle = false;
-    if (position === 'gone') {
+    this.#isIdle = position === 'waiting';
+    if (position === 'waiting') {
+      if (this.#isWaitOver) throw rpcError('lockHeld');
+    } else if (position === 'gone') {
       this.#end('gone');
     } else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision) {
       // The key is first, but another call wrote it last. That call may have won an election and proclaimed a new

@@ -4,8 +4,10 @@
  *
  * An RPC that ends before it acquires the lock would leave its key in the queue, where it would get the lock unnoticed.
  * So the key is deleted, unless another call with the same lease has written it since (F10). A lease that was granted
- * for the RPC is revoked. A member that shuts down deletes no keys, so that clients can retry on another member and
- * keep their position.
+ * for the RPC is revoked. A member that shuts down rejects these commands as `stopped`, and they are not retried. The
+ * keys thus stay, so that clients can retry on another member and keep their position.
+ *
+ * `acquire` does all of this. The HTTP lock (http/acquisition.ts) combines `admit`, `join` and `cleanUp` itself.
  * Invariants: F10 (cleanup releases no lock).
  */
 
@@ -34,15 +36,16 @@ const internalContext: RequestContext = {
   signal: new AbortController().signal,
 };
 
-/** An RPC that is within the limit on lock waiters. */
+/** An RPC that is within the limit on lock waiters. `admit` creates it. */
 export interface AdmittedRpc {
   readonly ctx: CallContext;
   readonly client: Client;
   /** The admission cost of each of its writes. */
   readonly costUs: number;
-  /** Set if its key is to be deleted. Resolves when the deletion has ended. */
-  cleanup?: Promise<void>;
+  /** Set by `join`. Its `writeRevision` tells whether there is a key to clean up. */
   call?: AcquireCall;
+  /** Set by `cleanUp`. Resolves when the deletion has ended. */
+  cleanup?: Promise<void>;
 }
 
 /**
@@ -51,7 +54,15 @@ export interface AdmittedRpc {
  */
 interface KeyUsage {
   calls: number;
-  /** The last write of a call that failed; 0 if there is none, or a call that wrote later has succeeded. */
+  /**
+   * The write for which the key is to be deleted, or 0. `abandonCommand` deletes the key only if that write is still
+   * its last. Suppose that call A has written at revision 5, and call B at 7:
+   *
+   *     ends first    ends last     value    the key
+   *     A fails       B fails       7        is deleted
+   *     A fails       B succeeds    0        stays
+   *     B succeeds    A fails       5        stays, because the deletion finds revision 7
+   */
   abandonedRevision: number;
 }
 
@@ -72,7 +83,10 @@ export class LockQueues {
     );
   }
 
-  /** Calls `run`, unless there are too many lock waiters. */
+  /**
+   * Calls `run`, unless there are too many lock waiters. If `run` cleans up, it must do so before its promise settles,
+   * or in a callback that it has added to that promise, which then runs before the one added here.
+   */
   admit<T>(requestBytes: number, ctx: CallContext, run: (rpc: AdmittedRpc) => Promise<T>): Promise<T> {
     const client = this.#api.admission.getClient(ctx);
     const weight = lockWaiterWeight(requestBytes);
@@ -117,7 +131,6 @@ export class LockQueues {
     usage.calls++;
     const onEnd = (hasFailed: boolean): void => {
       const { writeRevision } = rpc.call as AcquireCall;
-      // The call that wrote the key last decides: the key is deleted if that call has failed, and stays otherwise.
       if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
       if (--usage.calls > 0) return;
       this.#keyUsage.delete(id);
@@ -127,8 +140,8 @@ export class LockQueues {
     };
     const result = this.join(rpc, request);
     result.then(
-      () => onEnd(false),
-      () => onEnd(true),
+      () => onEnd(/* hasFailed */ false),
+      () => onEnd(/* hasFailed */ true),
     );
     return result;
   }
@@ -136,12 +149,13 @@ export class LockQueues {
   /** The new lease is not shared, so cleanup revokes it. That deletes the key even if the join's outcome is unknown. */
   async #joinWithNewLease(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
     const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
-    let result: AcquireResult = 'gone';
+    let holdsLock = false;
     try {
-      result = await this.join(rpc, { ...request, lease });
+      const result = await this.join(rpc, { ...request, lease });
+      holdsLock = result !== 'gone';
       return result;
     } finally {
-      if (result === 'gone') this.cleanUp(rpc, { type: 'revoke', id: lease });
+      if (!holdsLock) this.cleanUp(rpc, { type: 'revoke', id: lease });
     }
   }
 

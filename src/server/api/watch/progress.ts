@@ -7,7 +7,10 @@
  * with `progressNotify`, and one for a Go client that waits for a lock (lock-wait.ts).
  *
  * The member's `WatchHub` *wakes* the watchers for which a revision has events. Each then *lags* until the stream has
- * sent those (stream.ts). A progress response carries `hub.revision`, the last revision for which it has woken them.
+ * sent those (stream.ts). The hub does so after each log entry, so `hub.revision` is behind `state.revision`, that of
+ * the store, while an entry is partly applied. A progress response carries `hub.revision`. It may be sent for a watcher
+ * if `hub.canReportProgress`: the watcher has no events left, and the hub has reached its start.
+ *
  * Invariants: W2 (no event is delivered twice), W6 (progress never overtakes events).
  */
 
@@ -42,9 +45,9 @@ export class StreamProgress {
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
   #isRequested = false;
-  /** The store's revision at the last create or progress request. A request waits until the hub has reached it. */
+  /** The store's revision at the last create or progress request. No lower one is sent in response to a request. */
   #revisionMin = 0;
-  /** The highest revision after which a watcher of this stream has started. */
+  /** The highest revision after which a watcher of this stream has started. It may be ahead of the store. */
   #startsAfterMax = 0;
   #awaitsBarrier = false;
   #retryTimer: HostTimer | undefined;
@@ -61,7 +64,10 @@ export class StreamProgress {
     this.#periodicTimer = api.member.clock.every(intervalMs, () => this.#runSteps(this.#sendPeriodic()));
   }
 
-  /** Call before a `created` response is sent. */
+  /**
+   * Call before a `created` response is sent, which may carry the store's revision. A progress request that is already
+   * pending must not be answered afterwards with a lower revision than that response has (W10).
+   */
   onCreateRequest(): void {
     this.#revisionMin = this.#api.member.state.revision;
   }
@@ -94,13 +100,14 @@ export class StreamProgress {
     else this.#request();
   }
 
-  /** The request gets its response even if the barrier fails. */
+  /** If the barrier fails, the request still gets its response, with the revision that this member has. */
   async #requestAfterBarrier(): Promise<void> {
     if (this.#awaitsBarrier) return;
     this.#awaitsBarrier = true;
     try {
       await this.#api.member.barrier(this.#ctx);
     } catch (error) {
+      // No client gets this error. The conversion only reports it if it is a bug.
       toRpcError(error, this.#api.onBug);
     }
     this.#awaitsBarrier = false;
@@ -126,15 +133,18 @@ export class StreamProgress {
       });
       return;
     }
-    // While the hub is still waking watchers for new events, some may lag without being queued yet.
-    this.#isRequested = hub.waking;
-    if (this.#isRequested) this.#stream.scheduleSend();
-    else this.#stream.send({ watchId: noWatchId });
+    // While the hub is still waking watchers for new events, some may lag without being in `watchers.lagging` yet.
+    if (hub.waking) {
+      this.#stream.scheduleSend();
+      return;
+    }
+    this.#isRequested = false;
+    this.#stream.send({ watchId: noWatchId });
   }
 
   // ── periodically ──
 
-  /** Notifies the watchers that are still `quiet`. This sets that flag in each period, and an event clears it. */
+  /** Notifies the watchers that are `quiet`: they have had no event since the last period. */
   *#sendPeriodic(): Generator<void> {
     if (this.#isSendingPeriodic || this.#stream.isBlocked) return;
     this.#isSendingPeriodic = true;
@@ -171,7 +181,8 @@ export class StreamProgress {
       if (this.#stream.isClosed || this.#stream.isBlocked) return;
       if (!isNearCompaction(revision, member) || hub.waking || !hub.canReportProgress(entry.watcher)) continue;
       this.#lockWaits?.revisions.set(entry, hub.revision);
-      yield this.#stream.send({ watchId: toInt64(entry.id) });
+      this.#stream.send({ watchId: toInt64(entry.id) });
+      yield;
     }
   }
 

@@ -8,12 +8,14 @@
  *    until the client has caught up. A stalled client thus costs one cursor per watcher and one bounded buffer (W12).
  *
  * A watcher's `created` response precedes its events, and the events of one revision are sent together (W4).
- * `StreamProgress` sends the responses that only report a revision.
+ * `StreamProgress` sends the responses that only report a revision. No response reports a revision whose events the
+ * client has yet to get (W6).
  * Invariants: A1 (roles limit access), W3 (no event is skipped), W4, W6, W9 (compaction is reported), W12.
  */
 
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { WatchRejection } from '../../../core/state/watch/hub.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../../core/state/watch/watcher.ts';
 import { type Incoming, type Outgoing, onCallEnd } from '../../../transport/rpc/service.ts';
 import type { Client } from '../admission/client.ts';
@@ -44,13 +46,14 @@ export interface SharedWatchState extends Api {
 const cancelReasons = {
   emptyRange: 'mvcc: watcher range is empty',
   duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
+  // etcd treats a negative start revision as compacted.
   negativeStart: errorText('compacted'),
   tooMany: errorText('tooManyWatchers'),
 };
 
 /** Responses are flushed at this size, to detect backpressure before more is pulled. */
 const flushBytesMin = 16 * 1024;
-/** Once the scheduler's budget is spent, streams stop reading after this many requests in total. */
+/** Once the scheduler's budget is spent, streams stop reading after this many requests in total; see `#receive`. */
 export const requestsOverBudgetMax = 32;
 /** Most streams have fewer watchers, and are freed as they close. */
 const removalsPerStep = 16;
@@ -62,7 +65,13 @@ function specWeight({ key, rangeEnd }: WatchSpec): number {
 
 export class WatchStream {
   readonly watchers = new StreamWatchers();
-  /** The send buffer is full, or a large response is being sent. */
+  /**
+   * Set for either of two causes, which `#deferred` tells apart:
+   *
+   *     cause                             `#deferred`  `send` meanwhile  unblocked when
+   *     the send buffer is full           undefined    still writes      the buffer has drained
+   *     a large response is being sent    an array     appends to it     that response has been sent
+   */
   isBlocked = false;
   isClosed = false;
   readonly #member: Member;
@@ -162,45 +171,63 @@ export class WatchStream {
     const { hub } = this.#member;
     const requestedId = toBigInt(message.watchId);
     const spec = toWatchSpec(message);
+    const cancelReason = this.#checkCreate(spec, requestedId) ?? this.#reserveWeight(spec);
+    if (cancelReason !== undefined) {
+      this.#rejectCreate(cancelReason);
+      return;
+    }
+    // The hub needs the callback to create the watcher, and the entry needs the watcher. So `entry` is set below.
     let entry: StreamWatcher | undefined;
-    const result = this.#checkCreate(spec, requestedId) ?? this.#watch(spec, () => this.#wake(entry));
-    if (typeof result === 'string') {
-      this.send({ watchId: noWatchId, created: true, canceled: true, cancelReason: result });
+    const watcher = hub.watch(spec, () => this.#wake(entry));
+    if ('type' in watcher) {
+      this.#onHubRejection(watcher, spec, requestedId);
       return;
     }
-    const id = requestedId === 0n ? this.watchers.allocateId() : requestedId;
-    this.#progress.onCreateRequest();
-    // A client that reconnects now resumes after the revision of this response. For a watcher that starts in the past,
-    // that is therefore the revision before its start, or the client would skip events (W6).
-    this.send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
-    if ('compacted' in result) {
-      this.#cancelCompacted(id, result.compacted);
-      return;
-    }
+    const id = this.#sendCreated(spec, requestedId);
     // Sending that response may have closed the stream of a client that does not read.
     if (this.isClosed) {
-      this.#unwatch(result);
+      this.#unwatch(watcher);
       return;
     }
     const { progressNotify, fragment } = message;
-    entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
+    entry = { id, idField: watchIdField(id), watcher, progressNotify, fragment, quiet: true };
     this.watchers.live.set(id, entry);
     this.#progress.onWatcherAdded(entry);
     // The hub wakes a watcher only for new events. One that starts in the past lags from the beginning.
-    if (hub.isSynced(result)) return;
+    if (hub.isSynced(watcher)) return;
     this.watchers.lagging.add(entry);
     this.scheduleSend();
   }
 
-  /** Returns the new watcher, the compacted revision if it would start before that, or a cancel reason. */
-  #watch(spec: WatchSpec, wake: () => void): Watcher | { readonly compacted: number } | string {
-    if (!this.#client.tryReserve('watchers', specWeight(spec))) return cancelReasons.tooMany;
-    const result = this.#member.hub.watch(spec, wake);
-    if (!('type' in result)) return result;
-    this.#client.release('watchers', specWeight(spec));
-    return result.type === 'compacted' ? result : cancelReasons[result.type];
+  /** Counts a new watcher against the limit on all clients' watchers. Returns a cancel reason if it does not fit. */
+  #reserveWeight(spec: WatchSpec): string | undefined {
+    return this.#client.tryReserve('watchers', specWeight(spec)) ? undefined : cancelReasons.tooMany;
   }
 
+  /** A watcher whose start was compacted is reported as created, and then canceled in a second response. */
+  #onHubRejection(rejection: WatchRejection, spec: WatchSpec, requestedId: bigint): void {
+    this.#client.release('watchers', specWeight(spec));
+    if (rejection.type !== 'compacted') this.#rejectCreate(cancelReasons[rejection.type]);
+    else this.#cancelCompacted(this.#sendCreated(spec, requestedId), rejection.compacted);
+  }
+
+  #rejectCreate(cancelReason: string): void {
+    this.send({ watchId: noWatchId, created: true, canceled: true, cancelReason });
+  }
+
+  /**
+   * Confirms a watcher, and returns its id. A client that loses its connection before the first event resumes after the
+   * revision of this response. So a watcher that starts at 50 is told 49, even if the store is at 80 (W6).
+   */
+  #sendCreated(spec: WatchSpec, requestedId: bigint): bigint {
+    const { hub } = this.#member;
+    const id = requestedId === 0n ? this.watchers.allocateId() : requestedId;
+    this.#progress.onCreateRequest();
+    this.send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
+    return id;
+  }
+
+  /** Safe to repeat: only `hub.cancel` sets `cancelled`, so the weight is released once. */
   #unwatch(watcher: Watcher): void {
     if (!watcher.cancelled) this.#client.release('watchers', specWeight(watcher.spec));
     this.#member.hub.cancel(watcher);
@@ -242,7 +269,10 @@ export class WatchStream {
     this.watchers.lagging.remove(entry);
   }
 
-  /** Cancels a watcher whose next revision was compacted, and notifies the client (W9). */
+  /**
+   * Cancels a watcher whose next revision was compacted, and notifies the client (W9). As in etcd, the header has no
+   * revision, and the id stays taken until the client cancels it too. It counts against `watchersPerStreamMax`.
+   */
   #cancelCompacted(id: bigint, compactRevision: number): void {
     this.watchers.compacted.add(id);
     this.send({ watchId: toInt64(id), canceled: true, compactRevision }, /* headerRevision */ 0);
@@ -324,6 +354,7 @@ export class WatchStream {
       (sent) => {
         if (sent > 0) entry.quiet = false;
         this.#deferred = undefined;
+        // These writes may fill the send buffer. The next write then notices that, and blocks the stream again.
         for (const response of deferred) this.#outgoing.write(response);
         this.#unblock();
       },
@@ -351,7 +382,8 @@ export class WatchStream {
     this.isBlocked = true;
     this.#incoming.pause();
     this.#outgoing.whenWritable().then(() => {
-      if (this.#deferred === undefined) this.#unblock();
+      const isSendingLarge = this.#deferred !== undefined;
+      if (!isSendingLarge) this.#unblock();
     });
   }
 
