@@ -24,7 +24,11 @@ import { isLocal } from '../config/urls.ts';
 
 /** How often `update` must be called. */
 export const markerIntervalMs = 200;
-/** A marker is set this much later than needed, and moved when half of that is used up. */
+/**
+ * A marker is set this much later than needed, so that it is not written at every `update`. It is set again when it is
+ * less than half a margin or more than two margins later. For a lock with a TTL of 10 s, it is thus set 11 s ahead, and
+ * left alone while it is between 10.5 s and 12 s ahead.
+ */
 const marginMs = 1_000;
 /** With more leases and leased keys, searching them for locks takes too long. */
 const searchedMax = 2_000;
@@ -48,15 +52,15 @@ export class LockMarkers implements Predecessor {
   readonly mayBeElsewhere: boolean;
   readonly #folder: string;
   readonly #markers: readonly string[];
-  /** The latest time of the markers that existed at the start. */
-  readonly #foundUntilMs: number;
-  /** The longest TTL of the locks that are held, or more. */
+  /** The latest time of the markers that existed at the start. Like `#untilMs`, it is a `Date.now()` time. */
+  readonly #initialUntilMs: number;
+  /** An upper bound on the TTLs of the locks that are held, or 0 if none is. */
   #heldTtlMs = 0;
   /** `Lessor.changeCount` when `update` last searched for locks. */
   #searchedCount: number | undefined;
   /**
    * The time that the markers should have, or 0 if there should be none. They are written only when it changes. It
-   * begins as `#foundUntilMs`, which may come from the marker of another member on this machine.
+   * begins as `#initialUntilMs`, which may come from the marker of another member on this machine.
    */
   #untilMs: number;
   #writes: Promise<void> | undefined;
@@ -72,17 +76,18 @@ export class LockMarkers implements Predecessor {
     const isEnabled = config.bumpRevisionIfNew && config.recoveryWaitMs === undefined;
     this.#folder = folder;
     this.#markers = isEnabled ? own.map(toPath) : [];
-    this.#foundUntilMs = isEnabled ? Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs)) : 0;
-    this.#untilMs = this.#foundUntilMs;
+    this.#initialUntilMs = isEnabled ? Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs)) : 0;
+    this.#untilMs = this.#initialUntilMs;
+    // A predecessor can be ruled out in two ways. With a cluster file, a new cluster has one only after `leasehold init
+    // --start-over`, which the file's epoch shows. Markers then only add how long that cluster's locks may last.
+    const isShownByFile = clusterFile !== undefined;
     // If all listeners are on loopback, a predecessor was on this machine, and has left markers if it could write them.
-    // A cluster file itself shows a predecessor, because `leasehold init --start-over` raises a counter in it. Markers
-    // then only add how long that cluster's locks may last.
     const isOnLoopback = [...listenClientUrls, ...listenClientHttpUrls, ...listenPeerUrls].every(isLocal);
-    this.mayBeElsewhere = clusterFile === undefined && !(isOnLoopback && isWritable(folder));
+    this.mayBeElsewhere = !(isShownByFile || (isOnLoopback && isWritable(folder)));
   }
 
   locksLeftMs(): number {
-    return Math.max(0, this.#foundUntilMs - Date.now());
+    return Math.max(0, this.#initialUntilMs - Date.now());
   }
 
   /** Whether a lock may be held, as far as this member has applied the log. */
@@ -90,7 +95,7 @@ export class LockMarkers implements Predecessor {
     return this.#heldTtlMs > 0;
   }
 
-  /** The process may be killed before the next `update`, so a lock is marked as soon as it is applied. */
+  /** The process may be killed before the next `update`, so applying a lock starts the write of the markers. */
   onApplied(commands: readonly AppliedCommand[], lessor: Lessor): void {
     if (this.#markers.length === 0) return;
     for (const { command, outcome } of commands) {
@@ -106,14 +111,16 @@ export class LockMarkers implements Predecessor {
   async update(machine: StateMachine, waitLeftMs: number): Promise<void> {
     if (this.#markers.length === 0) return;
     const { changeCount } = machine.lessor;
-    // `onApplied` sees new locks, but only a search shows that they have ended. So search if the leases have changed.
-    if (this.#searchedCount === undefined || (this.#heldTtlMs > 0 && this.#searchedCount !== changeCount)) {
+    // The first search finds the locks that were loaded from disk. `onApplied` sees later ones, but only another search
+    // shows that they have ended.
+    const isFirstSearch = this.#searchedCount === undefined;
+    const mayHaveEnded = this.#heldTtlMs > 0 && this.#searchedCount !== changeCount;
+    if (isFirstSearch || mayHaveEnded) {
       this.#heldTtlMs = findHeldTtlMs(machine, this.#heldTtlMs);
       this.#searchedCount = changeCount;
     }
     const leftMs = Math.max(this.#heldTtlMs, waitLeftMs);
-    // When a long lock has ended and a shorter one remains, the markers would make a new cluster wait too long. They
-    // are normally up to one margin beyond the need, so they are moved back once they exceed that by another.
+    // When a long lock has ended and a shorter one remains, the markers would make a new cluster wait too long.
     const isTooFarAhead = this.#untilMs > Date.now() + leftMs + 2 * marginMs;
     if (leftMs === 0) this.#set(0);
     else if (isTooFarAhead) this.#set(Date.now() + leftMs + marginMs);
@@ -155,8 +162,8 @@ export class LockMarkers implements Predecessor {
 function listSubjects(config: Config): { readonly own: readonly string[]; readonly others: readonly string[] } {
   const { clusterFile: file } = config;
   if (file !== undefined) {
-    // `member` is the file's section for all members, and its `id` identifies the file.
-    const ofMember = (name: string): string => `${file.contents.member.id} ${name}`;
+    const { id: fileId } = file.contents.member;
+    const ofMember = (name: string): string => `${fileId} ${name}`;
     return { own: [ofMember(file.name)], others: [...file.peerUrls.keys()].map(ofMember) };
   }
   const addresses = [...config.listenClientUrls, ...config.listenPeerUrls].map(({ path, port }) => path ?? `${port}`);
@@ -169,8 +176,9 @@ function listSubjects(config: Config): { readonly own: readonly string[]; readon
 }
 
 /**
- * Returns the longest TTL of a held lock, or 0. With too much to search, it assumes a lock with the longest possible
- * TTL: the previous result, or the state's record `lockTtlMs`, which omits TTLs up to `recoveryWaitMsMin`.
+ * Returns the longest TTL of a held lock, or 0. With too much to search, it assumes that a lock is held, with the
+ * largest of three bounds. The state records the longest TTL that a lock has had as `lockTtlMs`, but may omit one
+ * up to `recoveryWaitMsMin`. `earlierMs` covers a lock that this member has applied, and that is not recorded yet.
  */
 function findHeldTtlMs({ lessor, scalars }: StateMachine, earlierMs: number): number {
   if (lessor.slotCount + lessor.attachedKeyCount > searchedMax) {
