@@ -240,24 +240,22 @@ export const watchCachedBatchBytesMax = 1024 * 1024;
 export const watchEventCacheBytesMax = 8 * 1024 * 1024;
 /** Timeout for a connection's first complete request (HTTP/1.1), or for its preface and settings (HTTP/2). */
 export const firstRequestMsMax = 10_000;
-/**
- * HTTP/1.1 timeouts. The first applies between requests. The second applies from request headers to response, and to a
- * response that the client does not read.
- */
+/** HTTP/1.1 timeout between requests. */
 export const httpIdleMsMax = 130_000;
+/** HTTP/1.1 timeout from request headers to response, and for a response that the client does not read. */
 export const httpRequestMsMax = 60_000;
 /** Time allowed to finish a response after an HTTP/1.1 client half-closes, since the client may have disconnected. */
 export const httpHalfClosedMsMax = 5_000;
 /** Idle timeout of an HTTP/2 connection without streams, and the time its client has to react to GOAWAY. */
 export const grpcIdleMsMax = 300_000;
 export const grpcGoawayMsMax = 2_000;
-/**
- * HTTP/2 receive windows: the initial window of a stream, that window while uploads of its connection wait, the window
- * of a stream whose message has a reservation, and the window of a connection.
- */
+/** The initial HTTP/2 receive window of a stream. */
 export const streamWindowBytes = 128 * 1024;
+/** The initial receive window of a stream while uploads of its connection wait. */
 export const throttledStreamWindowBytes = 1024;
+/** The receive window of a stream whose message has a reservation. */
 export const reservedStreamWindowBytes = 1024 * 1024;
+/** The receive window of an HTTP/2 connection. */
 export const connectionWindowBytes = 4 * 1024 * 1024;
 /** Decoded size of request headers as HPACK counts it, encoded size of a header block, and frames per block. */
 export const headerListBytesMax = 64 * 1024;

@@ -8,10 +8,20 @@
  * 2. `waiting`: it is large, and its client may send no more. It is in its connection's FIFO queue, and the
  *    connections are served round-robin.
  * 3. `reserved`: the rest may arrive. If its connection stalls, it goes back to `unreserved`, and keeps its bytes.
+ *    When more of them arrive, it is `waiting` again.
  * 4. `complete`: all of it has arrived. It keeps the reservation while its request waits for admission.
  * 5. `released`: it no longer counts. A cancelled upload comes here from any state.
  *
  * The bytes in the first two states count against a second limit. Beyond that, uploads are *evicted*, and fail.
+ *
+ * HTTP/2 has many uploads on one connection, and needs two more rules:
+ *
+ * - An account is *throttled* from when one of its uploads has to wait, until a tick finds that none waits any more.
+ *   Its new streams get a smaller window.
+ * - An account that stalls while it has waiting uploads is *suspended*, until its client sends something. It gets no
+ *   reservation.
+ *
+ * The transport reports to an upload or an account, which passes that on to the budget. The budget makes all decisions.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
@@ -37,8 +47,14 @@ const progressMin = 1 / 32;
 
 type UploadState = 'unreserved' | 'waiting' | 'reserved' | 'complete' | 'released';
 
+/** Whether the bytes of an upload in this state count against `unreservedBytesMax`. */
+function isEvictable(state: UploadState): boolean {
+  return state === 'unreserved' || state === 'waiting';
+}
+
 /** One message that arrives in parts. Its methods report to the budget, which alone changes the public fields. */
 export class Upload implements Linked<Upload> {
+  /** Its links in the budget's order of eviction. */
   prevInQueue: Upload | undefined;
   nextInQueue: Upload | undefined;
   readonly account: UploadAccount;
@@ -47,7 +63,8 @@ export class Upload implements Linked<Upload> {
   bufferedBytes = 0;
   sizeBytes = 0;
   reservedBytes = 0;
-  #isQueued = false;
+  /** The request is in the admission queue, which puts off `release`. */
+  #awaitsAdmission = false;
 
   constructor(account: UploadAccount, listener: UploadListener) {
     this.account = account;
@@ -78,17 +95,17 @@ export class Upload implements Linked<Upload> {
    * otherwise upload faster than the member processes their requests.
    */
   keepWhileQueued(): void {
-    this.#isQueued = true;
+    this.#awaitsAdmission = true;
   }
 
   releaseFromQueue(): void {
-    this.#isQueued = false;
+    this.#awaitsAdmission = false;
     this.release();
   }
 
   /** Ends the upload in any state. Does nothing while its request is queued, because `releaseFromQueue` follows. */
   release(): void {
-    if (!this.#isQueued) this.account.budget.release(this);
+    if (!this.#awaitsAdmission) this.account.budget.release(this);
   }
 }
 
@@ -121,8 +138,9 @@ export class UploadAccount implements Linked<UploadAccount> {
   }
 
   /**
-   * Sets a callback for changes of `isThrottled`. It is also called by `suspend`, and must then send something that a
-   * live client responds to, such as SETTINGS. It must not call the budget.
+   * Only an HTTP/2 connection sets this callback, which sends SETTINGS with the window for new streams. It is called
+   * when `isThrottled` changes, and also by `suspend`, because a live client responds to SETTINGS. It must not call
+   * the budget.
    */
   onThrottle(callback: (isThrottled: boolean) => void): void {
     this.#onThrottle = callback;
@@ -182,10 +200,12 @@ export class UploadAccount implements Linked<UploadAccount> {
   /**
    * Each reservation opens the flow control window of a stream. A paused client would get an open window for one upload
    * after another, and use them all at once when it resumes. So a stalled connection is *suspended*: it gets no
-   * reservation until its client sends something. That needs an `onThrottle` callback, which asks it to respond.
+   * reservation until its client sends something.
    */
   suspend(): void {
-    this.#isSuspended = this.#onThrottle !== undefined;
+    const isHttp2 = this.#onThrottle !== undefined;
+    this.#isSuspended = isHttp2;
+    // The repeated SETTINGS ask the client for a response, which ends the suspension.
     this.#onThrottle?.(this.#isThrottled);
   }
 }
@@ -197,8 +217,8 @@ export class UploadBudget {
   /** The uploads in the states `unreserved` and `waiting`. The one that has been silent the longest comes first. */
   readonly #unreserved = new LinkedQueue<Upload>();
   /**
-   * Accounts that wait for the total of reserved bytes to fall, in round-robin order. An account leaves while it is
-   * suspended or at its own limit, and `contend` adds it again.
+   * Accounts that wait for the total of reserved bytes to fall, in round-robin order. Any account may be added.
+   * `#dispatch` drops one that has nothing waiting, is suspended or is at its own limit, and `contend` adds it again.
    */
   readonly #contenders = new LinkedQueue<UploadAccount>();
   /** Includes every account that is throttled or is receiving with a reservation. */
@@ -224,7 +244,8 @@ export class UploadBudget {
   tick(): void {
     for (const account of this.#active) {
       if (!account.hasStalled) continue;
-      for (const upload of account.receiving) this.#revoke(upload);
+      for (const upload of account.receiving) this.#setState(upload, 'unreserved', 0);
+      // Without a waiting upload, it cannot get a reservation before its client sends more, and needs no suspension.
       if (account.waiting.size > 0) account.suspend();
       this.#contenders.add(account);
     }
@@ -232,6 +253,7 @@ export class UploadBudget {
     // The progress due at the next tick includes that of the reservations that were just granted.
     for (const account of this.#active) {
       account.expectProgress();
+      // While other connections wait, the next large upload of this one would have to wait too.
       if (account.waiting.size === 0 && this.#contenders.isEmpty) account.setThrottled(false);
       if (account.receiving.size === 0 && !account.isThrottled) this.#active.delete(account);
     }
@@ -260,20 +282,13 @@ export class UploadBudget {
   }
 
   complete(upload: Upload): void {
-    if (upload.state !== 'reserved') this.release(upload);
-    else {
-      upload.state = 'complete';
-      upload.account.track(upload);
-    }
+    if (upload.state === 'reserved') this.#setState(upload, 'complete', upload.reservedBytes);
+    else this.release(upload);
   }
 
   release(upload: Upload): void {
-    const { account, state } = upload;
-    upload.state = 'released';
-    if (state === 'reserved' || state === 'complete') this.#returnReservation(upload);
-    else if (state !== 'released') this.#removeUnreserved(upload);
-    if (state === 'waiting') account.track(upload);
-    this.contend(account);
+    this.#setState(upload, 'released', 0);
+    this.contend(upload.account);
   }
 
   /** Lets the account's waiting uploads, if any, compete for reservations again, and grants those that fit. */
@@ -284,8 +299,7 @@ export class UploadBudget {
 
   #enqueue(upload: Upload): void {
     const { account } = upload;
-    upload.state = 'waiting';
-    account.track(upload);
+    this.#setState(upload, 'waiting', 0);
     this.#active.add(account);
     this.#contenders.add(account);
     this.#dispatch(upload);
@@ -307,36 +321,26 @@ export class UploadBudget {
       // The account goes to the end of the line.
       this.#contenders.remove(account);
       this.#contenders.add(account);
-      this.#reserve(upload, bytes);
+      this.#setState(upload, 'reserved', bytes);
       if (upload !== newcomer) upload.listener.onReserved();
     }
   }
 
-  #reserve(upload: Upload, bytes: number): void {
-    this.#removeUnreserved(upload);
-    upload.state = 'reserved';
-    upload.reservedBytes = bytes;
-    upload.account.track(upload, bytes);
-    this.#reservedBytes += bytes;
-  }
-
-  /** The upload keeps its bytes, and may continue later. */
-  #revoke(upload: Upload): void {
-    upload.state = 'unreserved';
-    this.#returnReservation(upload);
-    this.#unreserved.add(upload);
-    this.#unreservedBytes += upload.bufferedBytes;
-  }
-
-  #returnReservation(upload: Upload): void {
-    upload.account.track(upload, -upload.reservedBytes);
-    this.#reservedBytes -= upload.reservedBytes;
-    upload.reservedBytes = 0;
-  }
-
-  #removeUnreserved(upload: Upload): void {
-    this.#unreserved.remove(upload);
-    this.#unreservedBytes -= upload.bufferedBytes;
+  /** Makes every change of state, with all its bookkeeping. `reservedBytes` is the upload's reservation from now on. */
+  #setState(upload: Upload, state: UploadState, reservedBytes: number): void {
+    const wasEvictable = isEvictable(upload.state);
+    if (wasEvictable && !isEvictable(state)) {
+      this.#unreserved.remove(upload);
+      this.#unreservedBytes -= upload.bufferedBytes;
+    } else if (!wasEvictable && isEvictable(state)) {
+      this.#unreserved.add(upload);
+      this.#unreservedBytes += upload.bufferedBytes;
+    }
+    const addedReservedBytes = reservedBytes - upload.reservedBytes;
+    upload.state = state;
+    upload.reservedBytes = reservedBytes;
+    this.#reservedBytes += addedReservedBytes;
+    upload.account.track(upload, addedReservedBytes);
   }
 
   #evict(): void {

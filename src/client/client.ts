@@ -230,14 +230,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.clientContext, this.leasedTxns);
     const cleanup = new Cleanup(this.clientContext);
-    const watchPool = new WatchStreamPool(this.clientContext, lockStreamsMax);
+    const lockWatchPool = new WatchStreamPool(this.clientContext, lockStreamsMax);
     const blockerChecks = new BlockerChecks(this.clientContext);
     this.#queueParts = {
       context: this.clientContext,
       renewer: this.leaseParts.renewer,
-      watchPool,
+      watchPool: lockWatchPool,
       cleanup,
-      monitors: new QueueMonitors({ context: this.clientContext, watchPool, blockerChecks }),
+      monitors: new QueueMonitors({ context: this.clientContext, watchPool: lockWatchPool, blockerChecks }),
       ownLockWaits: new OwnLockWaits(this.clientContext),
     };
     this.#sessions = new ImplicitSessions(this.leaseParts);

@@ -154,6 +154,7 @@ const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
   // Some members are not upgraded yet. The request is rejected before it is proposed.
   { text: 'runs a release that cannot read this change', code: 'unimplemented' },
   { text: emptyUserMessage, code: 'permission_denied' },
+  // The request may have been applied.
   { text: 'leader changed', code: 'unavailable', retryable: true, inDoubt: true },
   { text: 'request timed out', code: 'unavailable', retryable: true, inDoubt: true },
   { text: 'server stopped', code: 'unavailable', retryable: true, inDoubt: true },

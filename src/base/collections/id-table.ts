@@ -7,8 +7,12 @@
  * collection work. A cell holds a slot and four bits of the id's hash, so a lookup usually reads one cell and one id.
  *
  * Rehashing a million ids at once would stall the member. So when half of the cells are occupied, the table allocates
- * an array of twice the size, and each later insertion does a little of the work: first `#touchPage`, and then
- * `#rehashStep`. Lookups use the old array, which stays complete, until the new one has every id.
+ * an array of twice the size, and each later insertion does a little of the work:
+ *
+ * 1. `#touchPage` writes to one memory page of the new array, until all have been written.
+ * 2. `#rehashStep` copies the ids of the next few slots. Suppose that it has reached slot 800. If slot 5 is then freed
+ *    or reused, that changes both arrays. For slot 900 it changes only the old one, and a later step copies the result.
+ * 3. After the last slot, the new array replaces the old one. Until then, lookups use the old one, which is complete.
  */
 
 import { assert } from '../assert.ts';
@@ -33,11 +37,9 @@ const cellsPerPage = 1_024;
 export class IdTable {
   /** See `SLOT_MASK`. An empty cell is 0. */
   #cells = new Int32Array(16);
-  /**
-   * During growth, the array that will replace `#cells`, with the slots below `#rehashedSlots`. At other times it is
-   * `#cells` itself, and `#rehashedSlots` is 0.
-   */
+  /** During growth, the array that will replace `#cells`. At other times it is `#cells` itself. */
   #nextCells = this.#cells;
+  /** During growth, `#nextCells` has the ids of the slots below this one. It is 0 at other times. */
   #rehashedSlots = 0;
   /** Number of cells of `#nextCells` whose memory pages have been written once (see `#touchPage`). */
   #touchedCells = 0;
@@ -97,10 +99,7 @@ export class IdTable {
     const hash = hashId(hi, lo, this.#seed);
     const cell = this.#findCell(hi, lo, hash);
     if (this.#cells[cell] !== 0) return false;
-    for (; this.#slotCount < slot; this.#slotCount++) {
-      this.#idHalves.set(2 * this.#slotCount + 1, this.#freeHead);
-      this.#freeHead = this.#slotCount;
-    }
+    for (; this.#slotCount < slot; this.#slotCount++) this.#freeSlot(this.#slotCount);
     this.#slotCount++;
     this.#put(cell, hash, slot, hi, lo);
     return true;
@@ -110,8 +109,7 @@ export class IdTable {
   remove(slot: number): void {
     this.#removeFrom(this.#cells, slot);
     if (slot < this.#rehashedSlots) this.#removeFrom(this.#nextCells, slot);
-    this.#idHalves.set(2 * slot + 1, this.#freeHead);
-    this.#freeHead = slot;
+    this.#freeSlot(slot);
     this.#size--;
   }
 
@@ -147,6 +145,11 @@ export class IdTable {
     return this.#idHalves.get(2 * slot + 1);
   }
 
+  #freeSlot(slot: number): void {
+    this.#idHalves.set(2 * slot + 1, this.#freeHead);
+    this.#freeHead = slot;
+  }
+
   #allocateSlot(): number {
     if (this.#freeHead !== NO_SLOT) {
       const slot = this.#freeHead;
@@ -178,7 +181,8 @@ export class IdTable {
   }
 
   #growIfNeeded(): void {
-    if (this.#nextCells !== this.#cells) {
+    const isGrowing = this.#nextCells !== this.#cells;
+    if (isGrowing) {
       if (this.#touchedCells < this.#nextCells.length) this.#touchPage();
       else this.#rehashStep();
     } else if ((this.#size + 1) * 2 > this.#cells.length) {
@@ -205,20 +209,37 @@ export class IdTable {
     this.#cells = this.#nextCells;
   }
 
-  /** Copies the next few slots to the new array, in slot order for locality, or all if the old one is getting full. */
+  /** Copies the ids of the next few slots to the new array. It goes in the order of slots, for locality. */
   #rehashStep(): void {
-    // After `restoreHalves`, most slots may be free. A step then covers more slots, so that it rehashes as many ids.
-    // Growth began with half as many ids as cells. The 0.5 keeps the ratio at 1 for a dense table that has grown since.
-    const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
-    const isFull = this.#size * 4 >= this.#cells.length * 3;
-    const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#rehashedSlots + rehashesPerAdd * slotsPerId);
+    const end = Math.min(this.#slotCount, this.#rehashedSlots + this.#slotsPerStep());
     for (let slot = this.#rehashedSlots; slot < end; slot++) {
-      // A free slot has no mark, but a lookup of what it holds does not lead back to it.
-      const isOccupied = this.#freeHead === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
-      if (isOccupied) insertCell(this.#nextCells, this.#hashAt(slot), slot);
+      if (this.#isOccupied(slot)) insertCell(this.#nextCells, this.#hashAt(slot), slot);
     }
-    this.#rehashedSlots = end < this.#slotCount ? end : 0;
-    if (this.#rehashedSlots === 0) this.#cells = this.#nextCells;
+    if (end < this.#slotCount) this.#rehashedSlots = end;
+    else {
+      this.#cells = this.#nextCells;
+      this.#rehashedSlots = 0;
+    }
+  }
+
+  /** How many slots a step must cover to find about `rehashesPerAdd` ids. */
+  #slotsPerStep(): number {
+    // Growth normally ends with less than 60 % of the old cells occupied. Lookups need empty cells, so as a safeguard,
+    // one step does all the rest at 75 %.
+    if (this.#size * 4 >= this.#cells.length * 3) return this.#slotCount;
+    // There is usually one slot per id. After `restoreHalves` most slots may be free, and there may be hundreds.
+    const idsAtStart = this.#cells.length / 2;
+    // This rounds to the nearest integer, and 1.5 down to 1.
+    const slotsPerId = Math.ceil(this.#slotCount / idsAtStart - 0.5);
+    return rehashesPerAdd * slotsPerId;
+  }
+
+  /**
+   * A free slot has no mark. Its stale high half and its link look like an id, but no cell refers to the slot. So a
+   * lookup of that id finds nothing, or another slot.
+   */
+  #isOccupied(slot: number): boolean {
+    return this.#freeHead === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
   }
 
   #hashAt(slot: number): number {

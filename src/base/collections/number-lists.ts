@@ -23,7 +23,7 @@ class SizeClass {
   readonly #chunks: Uint32Array[] = [];
   /** Number of lists allocated, including freed ones. */
   #allocated = 0;
-  /** Head of the free list, as index plus 1. The first element of a freed list links to the next. */
+  /** Head of the free list, as index plus 1. In a freed list, the cell of the first value links to the next. */
   #freeHead = 0;
 
   constructor(sizeClass: number) {
@@ -148,7 +148,7 @@ export class NumberLists {
   }
 
   #allocate(capacity: number): number {
-    // The smallest class that holds this many values.
+    // The smallest class that holds this many values. Class n holds 2^(n + 1) - 1.
     let sizeClass = 31 - Math.clz32(capacity);
     // Deleting a huge range of keys creates a list of one element for each, which may use up the handles of that class.
     // The deletion must not fail, so a larger class is then used.

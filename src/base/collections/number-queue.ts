@@ -21,7 +21,7 @@ type Chunk = Uint32Array | Uint16Array;
 
 export class NumberQueue {
   #chunks: Chunk[] = [];
-  /** Chunks that a slice refers to. They are copied on write. */
+  /** Chunks that a slice refers to. A change copies them, but `push` need not: it writes past every slice. */
   readonly #shared = new WeakSet<Chunk>();
   /** The most recent slice, cached because thousands of watchers may request the same one. */
   #lastSlice: { readonly from: number; readonly slice: Slice } | undefined;
@@ -50,7 +50,7 @@ export class NumberQueue {
   }
 
   /**
-   * If the full chunk can be packed, the packed copy is inserted before it, and it serves as the new last chunk.
+   * If the full chunk can be packed, the packed copy takes its place, and its memory is reused as the new last chunk.
    * Discarded memory from `allocStateMemory` triggers no garbage collection, so it would otherwise linger.
    */
   #addChunk(): void {
@@ -146,7 +146,7 @@ function fillPacked(numbers: Uint32Array, chunk: Uint16Array): boolean {
     }
     if (deltas >>> 16 !== 0) return false;
     chunk[baseIndex(first)] = base >>> 16;
-    chunk[baseIndex(first) + 1] = base;
+    chunk[baseIndex(first) + 1] = base & 0xffff;
   }
   return true;
 }

@@ -15,7 +15,7 @@ import { itemsPerStep, itemsPerWorkUnit, visitInSteps } from '../load-steps.ts';
 import { Int32Column } from './columns.ts';
 import { Int32ArrayPool } from './int32-array-pool.ts';
 
-/** The upper 16 bits of a hash select the segment, and the lowest bits select the cell. */
+/** Bits 31 to 16 of a hash select the segment, bits 15 to 12 are the tag, and bits 10 to 0 select the cell. */
 const SEGMENT_SHIFT = 16;
 const segmentsMax = 2 ** (32 - SEGMENT_SHIFT);
 const cellsMin = 8;
@@ -101,15 +101,15 @@ export class SlotHashTable {
    * finishes.
    */
   *reserve(count: number): Generator<number, void> {
-    let stride = 1;
-    while (stride * reservedSlots < count && stride < segmentsMax) stride *= 2;
-    if (stride === 1) return;
+    let segmentCount = 1;
+    while (segmentCount * reservedSlots < count && segmentCount < segmentsMax) segmentCount *= 2;
+    if (segmentCount === 1) return;
     const directory: Segment[] = [];
-    while (directory.length < stride) {
+    while (directory.length < segmentCount) {
       const cells = this.#pool.acquire();
       // Touch each page now, so that one step of filling the table does not take hundreds of page faults.
       for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
-      directory.push({ cells, size: 0, stride });
+      directory.push({ cells, size: 0, stride: segmentCount });
       if (directory.length % segmentsPerStep === 0) yield itemsPerStep / itemsPerWorkUnit;
     }
     this.#directory = directory;

@@ -101,6 +101,7 @@ export class SlotTree {
   #insert(node: TreeNode, key: ByteString | undefined, slot: number): Split | undefined {
     if (node instanceof Leaf) {
       if (key === undefined) return this.#newLeaf(slot);
+      // For an absent key, the search returns the complement of the position at which it belongs.
       const at = ~node.searchForInsert(this.#keys, key);
       assert(at >= 0, 'slot-tree: a key must have only one slot');
       if (node.size < LEAF_MAX) {
@@ -172,6 +173,7 @@ export class SlotTree {
     return below + lowerBound(this.#keys, node, key);
   }
 
+  /** Returns whether the visit continues after this node. */
   #ascend(node: TreeNode, from: ByteString, to: ByteString | undefined, visit: VisitSlot): boolean {
     if (node instanceof Leaf) {
       const end = to === undefined ? node.size : lowerBound(this.#keys, node, to);

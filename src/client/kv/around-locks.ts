@@ -3,9 +3,11 @@
  * must not end the lock `invoice/42`, whose key is `invoice/42/LEASE`. The protocol has no such deletion, so the client
  * rewrites it, in one of two ways:
  *
- * 1. It reads the locks' keys, and deletes the *gaps* between them in one txn. That txn has a condition which fails if
- *    a lock may have entered a gap since the read, and is tried up to three times (`commitGaps`).
- * 2. If that fails, as when keys with a lease keep arriving, it lists the other keys and deletes them by name.
+ * 1. It reads the locks' keys, and deletes the *gaps* between them in one txn: here the keys of `invoice/` before that
+ *    key, and those after it. The txn has a condition which fails if a lock may have entered a gap since the read, and
+ *    is tried up to three times (`commitGaps`).
+ * 2. If that fails, as when keys with a lease keep arriving, it lists the other keys and deletes them by name. A key
+ *    that is created after that listing remains.
  *
  * The response is then converted back, so that it looks like that of the original request.
  * Invariants: F13 (a name means only itself).
@@ -40,12 +42,17 @@ type Parts = ReadonlyMap<Sparse<DeleteRangeRequest>, readonly WireRange[]>;
  * The condition of each try. Either one proves that no lock is in a gap, and each also fails in a harmless case:
  * - `noNewKeys`: no key in the range was created since the read. This fails if a writer keeps adding data.
  * - `noLeases`: no key in a gap has a lease, as a lock's key would. This fails if some data has a lease.
+ *
+ * `noLeases` needs a compare for each gap. If there are too many for one txn, that try uses `noNewKeys` too.
  */
 const conditions = ['noNewKeys', 'noLeases', 'noNewKeys'] as const;
-/** By default, a txn and those nested in it may have 128 operations along each path. */
+/**
+ * By default, a txn and those nested in it may have 128 operations in all along each path. Three levels of 32 hold
+ * 32,768 deletions, and leave room for the caller's own operations.
+ */
 const opsPerLevelMax = 32;
-/** Half of the default limit of a request. */
-const requestBytesMax = 768 * 1024;
+/** The size of the gaps or keys in one txn: half of the default limit of a request, so it need not be exact. */
+const partsBytesMax = 768 * 1024;
 const bytesPerOp = 16;
 const noEnd = new Uint8Array();
 
@@ -58,7 +65,8 @@ export async function deleteAroundLocks(server: Writer, deletion: Deletion): Pro
   let header: TxnResponse['header'] = null;
   for (const keys of toBatches(await listData(server, deletion))) {
     const response = await server.commit({ success: [nest(deletion, keys)] }).catch((error: unknown) => {
-      if (header === null || !(error instanceof LeaseError)) throw error;
+      const isFirstBatch = header === null;
+      if (isFirstBatch || !(error instanceof LeaseError)) throw error;
       // An earlier batch has been deleted, so the caller must not take the error to mean that nothing has changed.
       throw new LeaseError(error.code, error.message, { mayHaveApplied: true, cause: error });
     });
@@ -68,7 +76,7 @@ export async function deleteAroundLocks(server: Writer, deletion: Deletion): Pro
   return joinDeletions({ header, responses });
 }
 
-/** Commits a caller's txn, in which any deletions of ranges spare the locks. It always remains one txn. */
+/** Commits a caller's txn, in which any deletions of ranges spare the locks. It is one txn in both ways. */
 export async function commitAroundLocks(server: Writer, txn: Txn): Promise<TxnResponse> {
   const deletions = findDeletions(txn);
   if (deletions.length === 0) return server.commit(txn);
@@ -92,7 +100,7 @@ async function commitGaps(server: Writer, txn: Txn, deletions: readonly Deletion
       }),
     );
     const allGaps = found.flatMap(({ gaps }) => gaps);
-    if (allGaps.reduce((sum, gap) => sum + sizeOf(gap), 0) > requestBytesMax) return undefined;
+    if (allGaps.reduce((sum, gap) => sum + sizeOf(gap), 0) > partsBytesMax) return undefined;
     const compare =
       condition === 'noLeases' && allGaps.length <= opsPerLevelMax
         ? allGaps.map(({ key, rangeEnd }) => ({ ...keyHas(key, 'lease', 0n), rangeEnd }))
@@ -104,6 +112,7 @@ async function commitGaps(server: Writer, txn: Txn, deletions: readonly Deletion
       const inner = responses[0]?.responseTxn;
       if (inner) return restoreDeletions(txn, inner, header);
     } catch (error) {
+      // The member's limits reject the rewritten txn, with nothing applied. That counts as a failed try.
       if (!hasCode(error, 'too_many_operations') && !hasCode(error, 'request_too_large')) throw error;
     }
   }
@@ -114,10 +123,12 @@ function hasNoNewKeys({ key, rangeEnd }: WireRange, revision: bigint): Sparse<Co
   return { ...keyHas(key, 'createRevision', revision + 1n), rangeEnd, result: CompareResult.LESS };
 }
 
-/** Drops the empty gaps. A range without locks is kept, because that of all keys has equal bounds too (`\0`). */
+/** Returns the gaps that are not empty. */
 function toGaps({ key, rangeEnd }: WireRange, { keys }: LockKeys): readonly WireRange[] {
+  // The range of all keys is from `\0` to `\0`, and would look empty below.
+  if (keys.length === 0) return [{ key, rangeEnd }];
   const gaps = [key, ...keys.map(keyAfter)].map((start, index) => ({ key: start, rangeEnd: keys[index] ?? rangeEnd }));
-  return gaps.filter((gap) => keys.length === 0 || Buffer.compare(gap.key, gap.rangeEnd) !== 0);
+  return gaps.filter((gap) => Buffer.compare(gap.key, gap.rangeEnd) !== 0);
 }
 
 /** Lists the keys in the range that are not a lock's, each as a range of one key. */
@@ -131,12 +142,12 @@ function listData(server: Reader, { key, rangeEnd }: WireRange): Promise<readonl
   });
 }
 
-/** Returns at least one batch, so that the call has a revision. */
+/** Begins a new batch at each multiple of `partsBytesMax`. Returns at least one, so that the call has a revision. */
 function toBatches(keys: readonly WireRange[]): readonly (readonly WireRange[])[] {
   let bytes = 0;
   const batches = Map.groupBy(keys, (key) => {
     bytes += sizeOf(key);
-    return Math.floor(bytes / requestBytesMax);
+    return Math.floor(bytes / partsBytesMax);
   });
   return keys.length === 0 ? [[]] : [...batches.values()];
 }
@@ -180,6 +191,7 @@ function restoreDeletions(txn: Txn, response: TxnResponse, header: TxnResponse['
     const { requestTxn } = ops?.[index] ?? {};
     if (!result.responseTxn) return result;
     if (requestTxn) return { ...result, responseTxn: restoreDeletions(requestTxn, result.responseTxn, header) };
+    // The caller's operation was no txn, so it was a deletion that `nest` has replaced.
     const responseDeleteRange = joinDeletions({ ...result.responseTxn, header });
     return { responseDeleteRange };
   });

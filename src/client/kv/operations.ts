@@ -133,6 +133,7 @@ export class Operations {
       ...this.#rangeFields(range, options),
       ...readFields(options),
       ...revisionBoundFields(options),
+      // A value such as 1.5 is passed on unconverted, for the check to reject.
       limit: checkNonNegativeInt64(Number.isSafeInteger(limit) ? BigInt(limit) : (limit as bigint), 'limit'),
       keysOnly,
       ...(sort === undefined ? {} : sortFields(sort)),
@@ -164,7 +165,9 @@ export class Operations {
       key: wireKey(key, this.#namespace),
       value: encodeValue(value, codec),
       ...(lease === undefined ? {} : { lease: parseLeaseId(typeof lease === 'object' ? lease.id : lease) }),
-      ...{ prevKv, ignoreValue, ignoreLease },
+      prevKv,
+      ignoreValue,
+      ignoreLease,
     };
     return {
       request,

@@ -120,6 +120,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   then<const M extends Made>(build: Branch<M>): Txn<OperationsOf<M>, F>;
   // biome-ignore lint/suspicious/noThenProperty: as above.
   then(build: Branch<Made>, reject?: unknown): Txn<AnyOperations, F> {
+    // `await txn` calls `then(resolve, reject)`.
     if (typeof reject === 'function') {
       reject(invalidArgument('a txn is not a promise: await its commit()'));
       return this;
@@ -130,8 +131,8 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
 
   /** Operations to run if a condition does not hold. */
   else<const M extends Made>(build: Branch<M>): Txn<S, OperationsOf<M>>;
-  else(build: Branch<Made>, surplus?: unknown): Txn<S, AnyOperations> {
-    if (typeof surplus === 'function') {
+  else(build: Branch<Made>, secondBuild?: unknown): Txn<S, AnyOperations> {
+    if (typeof secondBuild === 'function') {
       throw usageError('a branch is a single function', 'txn.else((t) => [t.get(a), t.get(b)])');
     }
     if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');

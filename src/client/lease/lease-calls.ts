@@ -90,7 +90,7 @@ export class LeaseCalls {
       const exactly = exact && (await calls.callIfServed('grant', { id: newId, ttlMs: BigInt(ttlMs) }, plan, settings));
       if (exactly) ttlMs = Number(exactly.ttlMs);
       else {
-        // The first value remains if the call throws, although an earlier attempt has granted the lease.
+        // The first value is used if the call throws and the `catch` below takes that for a success.
         ttlMs = Number(seconds) * 1_000;
         ttlMs = Number((await calls.call('leaseGrant', { TTL: seconds, ID: newId }, plan, settings)).TTL) * 1_000;
       }

@@ -72,7 +72,8 @@ export async function createLease(parts: LeaseParts, { ttl, label, ...options }:
   const lease = new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || deadline.timeoutMs === 0) return lease;
   // The new lease already counts as lost. Its TTL counts from the first attempt that got no response, because that one
-  // may have created it, and an outage has lasted for the whole TTL since. There is time left, so grant another.
+  // may have created it, and an outage has lasted for the whole TTL since. Grant another, since the call has
+  // time left and the caller has not asked for this ID.
   return new Lease(parts, await parts.calls.grant(ttl, { ...options, deadline }), label);
 }
 
@@ -146,6 +147,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
    * view.
    */
   explain(): LeaseExplanation {
+    // This records the loss if the deadline has passed.
     this.held();
     return explainLease(this.#name, this.#loss, this.#timingAtLoss ?? this.#measureTiming());
   }

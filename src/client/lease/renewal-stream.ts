@@ -3,11 +3,15 @@
  * (many IDs per message) if the member supports it, or else etcd's. A response names only its lease, and the new TTL
  * counts from when its request was sent. So each ID has at most one renewal in flight on a stream.
  *
- * `#run` opens one gRPC stream after another. Each ends in one of these ways:
+ * `#run` opens one gRPC stream after another. Each ends for one of these reasons (`StreamEnd`):
  *
- * - It breaks, or the member lacks the batch protocol. Its unanswered renewals go back to the listener.
- * - It is *abandoned*, because responses are overdue. The same happens, but late responses on it still count.
- * - It *moves*: it is closed while nothing is in flight, to use a preferred member or new credentials.
+ * | Reason        | Cause                                       | Unanswered renewals     | The next stream opens |
+ * |---------------|---------------------------------------------|-------------------------|-----------------------|
+ * | `failed`      | It breaks, or its responses are overdue     | Go back to the listener | After a backoff       |
+ * | `unsupported` | The member lacks the batch protocol         | Go back to the listener | At once               |
+ * | `moved`       | A preferred member, or new credentials      | None: it waits for them | At once               |
+ *
+ * A stream whose responses are overdue is *abandoned*: it is replaced but not closed, and late responses still count.
  */
 
 import { onAbort } from '../abort.ts';
@@ -15,7 +19,7 @@ import { inBackground } from '../background.ts';
 import { readClocks, sleep } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
-import type { StreamCall, StreamSink } from '../transport/channel.ts';
+import type { StreamSink } from '../transport/channel.ts';
 import type { Features } from '../transport/features.ts';
 import type { OpenStream } from '../transport/streams.ts';
 import { type CallName, calls } from '../wire/calls.ts';
@@ -37,26 +41,34 @@ export interface RenewalStreamListener {
   leastRemainingMs(): number;
 }
 
-interface ActiveStream extends OpenStream {
-  readonly protocol: RenewalProtocol;
-  /** Ends the stream. Only the first call has an effect. */
-  readonly end: (error: LeaseError) => void;
-  /** Whether it should be replaced by one on a preferred member, or with new credentials. */
-  readonly shouldMove: () => boolean;
-  /** Ends the stream without counting a failure, so that its replacement opens at once. */
-  readonly move: () => void;
-  /** Like `end`, but its pending responses are still accepted. */
-  readonly abandon: (error: LeaseError) => void;
+/** What is known of one gRPC stream. It exists before the stream is open, because the stream can end before that. */
+class StreamState {
+  /** Its unanswered renewals. If it is abandoned, its late responses are matched with these, not with newer ones. */
+  readonly inFlight: Map<bigint, RenewalBatch>;
+  protocol: RenewalProtocol = etcdProtocol;
+  /** A new stream would have newer credentials. */
+  isOutdated = false;
+  hasMoved = false;
+  /** Set by the first call of `#end`, which also resolves `ended` with it. */
+  endError: LeaseError | undefined;
+  readonly ended = Promise.withResolvers<LeaseError>();
+
+  constructor(inFlight: Map<bigint, RenewalBatch>) {
+    this.inFlight = inFlight;
+  }
+}
+
+interface Stream extends OpenStream {
+  readonly state: StreamState;
 }
 
 interface StreamEnd {
   readonly error: LeaseError;
-  /**
-   * `moved`: it was closed, with no renewals in flight, to use a preferred member. `unsupported`: the member lacks the
-   * batch protocol.
-   */
-  readonly reason: 'failed' | 'moved' | 'unsupported';
+  readonly reason: 'failed' | 'unsupported' | 'moved';
 }
+
+/** The timeout of each attempt to reach a member. */
+const openTimeoutMs = 3_000;
 
 export class RenewalStream {
   readonly #context: ClientContext;
@@ -65,12 +77,13 @@ export class RenewalStream {
   #inFlight = new Map<bigint, RenewalBatch>();
   #batchCount = 0;
   #stop: AbortController | undefined;
-  #active: ActiveStream | undefined;
+  /** The current stream, while it is open and has not ended. */
+  #active: Stream | undefined;
   /**
    * The last abandoned stream, which stays open until a newer one responds. Its member may only be waiting for an
    * election, and would then respond before another member can be reached.
    */
-  #abandoned: StreamCall | undefined;
+  #abandoned: Stream | undefined;
   #failures = 0;
   /** The stream's write buffer is full. */
   #full = false;
@@ -94,14 +107,16 @@ export class RenewalStream {
   moveIfIdle(): void {
     const active = this.#active;
     if (active === undefined || this.#full || this.#inFlight.size > 0) return;
-    if (active.shouldMove()) active.move();
+    if (!this.#shouldMove(active)) return;
+    active.state.hasMoved = true;
+    this.#end(active.state, streamEndedError());
   }
 
   /** How many renewals can be sent now: 0 if the stream is not open, is full or waits to move to another member. */
   capacity(): number {
     const active = this.#active;
-    if (active === undefined || this.#full || active.shouldMove()) return 0;
-    const { batchSizeMax, inFlightMax } = active.protocol;
+    if (active === undefined || this.#full || this.#shouldMove(active)) return 0;
+    const { batchSizeMax, inFlightMax } = active.state.protocol;
     return Math.max(0, Math.min(batchSizeMax, inFlightMax - this.#inFlight.size));
   }
 
@@ -133,8 +148,9 @@ export class RenewalStream {
     const batch: RenewalBatch = { number: ++this.#batchCount, sent };
     if (this.#inFlight.size === 0) this.#waitingSinceMs = sent.monotonicMs;
     for (const id of ids) this.#inFlight.set(id, batch);
+    // The result of the last write tells whether the buffer is full now.
     let full = false;
-    for (const message of active.protocol.encode(ids)) full = !active.call.write(message);
+    for (const message of active.state.protocol.encode(ids)) full = !active.call.write(message);
     if (!full) return;
     this.#full = true;
     void active.call.whenWritable().then(() => {
@@ -157,7 +173,21 @@ export class RenewalStream {
 
   /** Abandons the stream and opens another. */
   fail(text: string): void {
-    this.#active?.abandon(new LeaseError('unavailable', text, { retryable: true }));
+    const active = this.#active;
+    if (active === undefined) return;
+    this.#replaceAbandoned(active);
+    this.#end(active.state, new LeaseError('unavailable', text, { retryable: true }));
+  }
+
+  #shouldMove({ state, channel }: Stream): boolean {
+    return state.isOutdated || this.#context.streams.shouldMove(channel);
+  }
+
+  /** Lets `#runStream` return. Only the first call for a stream has an effect. */
+  #end(state: StreamState, error: LeaseError): void {
+    state.endError ??= error;
+    if (this.#active?.state === state) this.#active = undefined;
+    state.ended.resolve(state.endError);
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -168,6 +198,7 @@ export class RenewalStream {
       const unanswered = this.#inFlight.keys();
       this.#inFlight = new Map();
       this.#listener.onBroken(unanswered, error);
+      // `streams` has recorded that the member lacks the method, so its next stream uses etcd's protocol.
       if (reason === 'unsupported') continue;
       const { clock } = this.#context;
       const [ttlMs, remainingMs] = [this.#listener.shortestTtlMs(), this.#listener.leastRemainingMs()];
@@ -177,84 +208,70 @@ export class RenewalStream {
 
   /** Opens a stream, and resolves with the reason when it ends. */
   async #runStream(signal: AbortSignal): Promise<StreamEnd> {
-    // If this stream is abandoned, its late responses are matched with this map, and not with the next stream's.
-    const inFlight = this.#inFlight;
-    let moved = false;
-    let isOutdated = false;
-    let endError: LeaseError | undefined;
-    const { promise: ended, resolve } = Promise.withResolvers<LeaseError>();
-    const end = (error: LeaseError): void => {
-      endError ??= error;
-      if (this.#active?.end === end) this.#active = undefined;
-      resolve(endError);
-    };
+    const { streams } = this.#context;
+    const state = new StreamState(this.#inFlight);
     // `streams.open` chooses the member, and then calls `select` with what is known about that member.
-    let protocol: RenewalProtocol = etcdProtocol;
     const select = (features: Features): CallName => {
-      protocol = features.has(calls[batchProtocol.name]) === false ? etcdProtocol : batchProtocol;
-      return protocol.name;
+      state.protocol = features.has(calls[batchProtocol.name]) === false ? etcdProtocol : batchProtocol;
+      return state.protocol.name;
     };
-    const sink: StreamSink = {
-      message: (bytes: Uint8Array): void => {
-        if (signal.aborted) return;
-        if (endError === undefined) this.#onMessage(bytes, protocol, end);
-        else if (this.#abandoned === stream.call) this.#onLateMessage(bytes, protocol, inFlight);
-      },
-      end: (failure) => end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
-      outdated: (): void => {
-        isOutdated = true;
-        this.moveIfIdle();
-      },
-    };
-    let stream: OpenStream;
+    let opened: OpenStream;
     try {
-      stream = await this.#context.streams.open(select, sink, { timeoutMs: openTimeoutMs, signal });
+      opened = await streams.open(select, this.#createSink(state, signal), { timeoutMs: openTimeoutMs, signal });
     } catch (error) {
       return { error: error as LeaseError, reason: 'failed' };
     }
-    const unsubscribe = onAbort(signal, () => end(streamEndedError()));
+    const unsubscribe = onAbort(signal, () => this.#end(state, streamEndedError()));
     // The stream may have ended while it was being opened.
-    if (endError === undefined) {
-      const move = (): void => {
-        moved = true;
-        end(streamEndedError());
-      };
-      const abandon = (error: LeaseError): void => {
-        this.#replaceAbandoned(stream.call);
-        end(error);
-      };
-      const shouldMove = (): boolean => isOutdated || this.#context.streams.shouldMove(stream.channel);
-      this.#active = { ...stream, protocol, end, shouldMove, move, abandon };
+    if (state.endError === undefined) {
+      this.#active = { ...opened, state };
       this.#full = false;
       this.#listener.onOpen();
     }
-    const error = await ended;
+    const error = await state.ended.promise;
     unsubscribe();
-    if (this.#abandoned !== stream.call) stream.call.cancel();
-    if (moved) return { error, reason: 'moved' };
+    if (this.#abandoned?.state !== state) opened.call.cancel();
+    if (state.hasMoved) return { error, reason: 'moved' };
     if (signal.aborted) return { error, reason: 'failed' };
-    if (error.code === 'unimplemented' && protocol === batchProtocol) return { error, reason: 'unsupported' };
-    this.#context.streams.reportFailure(stream.channel, error);
+    if (error.code === 'unimplemented' && state.protocol === batchProtocol) return { error, reason: 'unsupported' };
+    streams.reportFailure(opened.channel, error);
     return { error, reason: 'failed' };
   }
 
-  #onMessage(bytes: Uint8Array, protocol: RenewalProtocol, end: (error: LeaseError) => void): void {
+  #createSink(state: StreamState, signal: AbortSignal): StreamSink {
+    return {
+      message: (bytes: Uint8Array): void => {
+        if (signal.aborted) return;
+        if (state.endError === undefined) this.#onMessage(bytes, state);
+        else if (this.#abandoned?.state === state) this.#onLateMessage(bytes, state);
+      },
+      end: (failure) => this.#end(state, failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
+      outdated: (): void => {
+        state.isOutdated = true;
+        this.moveIfIdle();
+      },
+    };
+  }
+
+  #onMessage(bytes: Uint8Array, state: StreamState): void {
     try {
       this.#replaceAbandoned(undefined);
-      this.#deliver(bytes, protocol, this.#inFlight);
+      this.#deliver(bytes, state.protocol, this.#inFlight);
       if (this.#active !== undefined) this.#context.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
       this.#waitingSinceMs = this.#context.clock.monotonicMs();
-      if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();
+      const isHalfEmpty = this.#inFlight.size <= state.protocol.inFlightMax / 2;
+      if (isHalfEmpty) this.#listener.onWritable();
     } catch (error) {
-      end(toLeaseError(error as CallFailure, 'write'));
+      this.#end(state, toLeaseError(error as CallFailure, 'write'));
     }
   }
 
-  #onLateMessage(bytes: Uint8Array, protocol: RenewalProtocol, inFlight: Map<bigint, RenewalBatch>): void {
+  #onLateMessage(bytes: Uint8Array, { protocol, inFlight }: StreamState): void {
     try {
       this.#deliver(bytes, protocol, inFlight);
     } catch {
+      // A message that cannot be decoded closes the abandoned stream.
       this.#replaceAbandoned(undefined);
     }
   }
@@ -268,15 +285,12 @@ export class RenewalStream {
     });
   }
 
-  #replaceAbandoned(call: StreamCall | undefined): void {
+  #replaceAbandoned(stream: Stream | undefined): void {
     const previous = this.#abandoned;
-    this.#abandoned = call;
-    previous?.cancel();
+    this.#abandoned = stream;
+    previous?.call.cancel();
   }
 }
-
-/** The timeout of each attempt to reach a member. */
-const openTimeoutMs = 3_000;
 
 function streamEndedError(): LeaseError {
   return new LeaseError('unavailable', 'the member closed the keep-alive stream', { retryable: true });

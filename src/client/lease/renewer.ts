@@ -1,13 +1,16 @@
 /**
  * Keeps all leases of a client alive, using one stream and one timer. Each lease (`TrackedLease`) is renewed every
- * third of its TTL, and goes through these states:
+ * third of its TTL. Each renewal goes through these states:
  *
- * 1. It waits in `#times` until its renewal is due (`#tick`).
- * 2. It waits in `#ready` until the stream has room. `#flush` sends the ready renewals together, in a numbered batch.
- * 3. Its renewal is in flight. The response extends its safe deadline, counted from when the batch was sent.
+ * 1. It waits in `#times` until it is due (`#tick`).
+ * 2. It waits in `#ready` until the stream has room. `#flush` sends the ready renewals together, in a numbered batch,
+ *    and puts the lease's next renewal into `#times` at once.
+ * 3. It is in flight. The response extends the lease's safe deadline, counted from when the batch was sent. If the
+ *    stream breaks instead, the renewal returns to `#ready`, and the next one is taken out of `#times` again.
  *
- * If the stream breaks, the renewals in flight return to `#ready`. A lease has at most one in flight. If it needs
- * another meanwhile, its `awaitedBatch` is set to the next batch's number, and the response returns it to `#ready`.
+ * A lease has at most one renewal in flight. Suppose that this is in batch 7, the last one sent, and that a caller asks
+ * for a renewal or the next one falls due. The lease then notes `awaitedBatch = 8`. The response to batch 7 does not
+ * satisfy that, so it returns the lease to `#ready`. A response to batch 8 or later resets the note to 0, for "none".
  *
  * A lease is *confirmed* once a member has acknowledged its grant or a renewal. It is *lost* if its safe deadline
  * passes or a member reports it missing. Its listeners are then notified, and it is never renewed again.
@@ -57,6 +60,20 @@ export interface RenewalPartner {
   explainPause?(pausedMs: number): string;
 }
 
+/** The maximum time between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
+const clockCheckIntervalMs = 1_000;
+/** The wall clock jumped if it gained more than this on the monotonic clock. */
+const clockJumpThresholdMs = 20;
+/** The time allowed for reading responses that arrived during a pause. */
+const graceMs = 20;
+/**
+ * The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a
+ * renewal period.
+ */
+const unansweredPeriodsMax = 0.75;
+/** How long a stream without leases stays open for new ones. */
+const idleTimeoutMs = 1_000;
+
 export class Renewer {
   partner: RenewalPartner | undefined;
   readonly #context: ClientContext;
@@ -93,6 +110,10 @@ export class Renewer {
     return this.#stream.batchCount;
   }
 
+  get #nextBatch(): number {
+    return this.#stream.batchCount + 1;
+  }
+
   /** The stream's last error, if no response has arrived since. */
   get lastError(): LeaseError | undefined {
     return this.#lastError;
@@ -101,17 +122,9 @@ export class Renewer {
   /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
   track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
     const { clock } = this.#context;
-    let existing = this.#leases.get(id);
-    if (
-      existing !== undefined &&
-      confirmation !== undefined &&
-      existing.since.monotonicMs < confirmation.sent.monotonicMs
-    ) {
-      // The ID was granted again after its tracking began, so the previous lease must have expired or been revoked.
-      this.#markLost(existing, this.#notFoundReason(existing));
-      existing = undefined;
-    }
-    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#stream.batchCount + 1);
+    // Several listeners can share one lease.
+    const existing = this.#findUnlessRegranted(id, confirmation?.sent);
+    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#nextBatch);
     lease.listeners.push(listener);
     if (this.#closed) {
       this.#markLost(lease, 'closed');
@@ -129,10 +142,21 @@ export class Renewer {
       // The lease may still be waiting for its first response. This listener gets its whole timeout for that too.
       lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
     }
-    // `deadlineSlot` is set while `#times` has a check of the lease's deadline.
-    if (lease.deadlineSlot === undefined) this.#times.scheduleDeadlineCheck(lease);
+    const hasDeadlineCheck = lease.deadlineSlot !== undefined;
+    if (!hasDeadlineCheck) this.#times.scheduleDeadlineCheck(lease);
     this.#scheduleTimer();
     return lease;
+  }
+
+  /**
+   * Returns the tracked lease with this ID. If the ID was granted again after that tracking began, the tracked lease
+   * must have expired or been revoked. It is then marked lost, and not returned.
+   */
+  #findUnlessRegranted(id: bigint, granted: Instant | undefined): TrackedLease | undefined {
+    const lease = this.#leases.get(id);
+    if (lease === undefined || granted === undefined || lease.since.monotonicMs >= granted.monotonicMs) return lease;
+    this.#markLost(lease, this.#notFoundReason(lease));
+    return undefined;
   }
 
   /** Removes a listener, which gets no more calls. After the last one, the lease is no longer renewed and expires. */
@@ -160,7 +184,7 @@ export class Renewer {
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
   renew(lease: TrackedLease): void {
     if (lease.removed) return;
-    lease.awaitedBatch = this.#stream.batchCount + 1;
+    lease.awaitedBatch = this.#nextBatch;
     this.#enqueue(lease);
   }
 
@@ -240,8 +264,8 @@ export class Renewer {
         if (!this.held(lease)) continue;
         // An id has at most one renewal in flight. Setting `awaitedBatch` makes `#onResponse` enqueue the lease again.
         if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
-        else lease.awaitedBatch = this.#stream.batchCount + 1;
-        if (lease.confirmed) this.#renewAt(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));
+        else lease.awaitedBatch = this.#nextBatch;
+        if (lease.confirmed) this.#setDue(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));
         if (ids.length === capacity) break;
       }
       if (ids.length > 0) this.#stream.send(ids);
@@ -263,18 +287,19 @@ export class Renewer {
   #extend(lease: TrackedLease, sent: Instant, ttlMs: number): void {
     const previousTtlMs = lease.ttlMs;
     lease.extend(sent, ttlMs);
-    // Usually the TTL is unchanged, and the scheduled times still apply. A first or new TTL needs new ones.
+    // Usually the TTL is unchanged. The next renewal is then scheduled already, and the check of the old deadline will
+    // find the new one and move there. Only a first or new TTL needs new times.
     if (previousTtlMs === ttlMs) return;
     this.#shortestTtl.change(previousTtlMs, ttlMs);
     this.#times.scheduleDeadlineCheck(lease);
     // A lease that is ready needs no timer. `#flush` will schedule its next renewal at whole periods from `dueMs`.
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
-    else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
+    else this.#setDue(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
     this.#scheduleTimer();
   }
 
   /** Schedules the next renewal. Later ones follow at whole periods from `dueMs`. */
-  #renewAt(lease: TrackedLease, dueMs: number): void {
+  #setDue(lease: TrackedLease, dueMs: number): void {
     lease.dueMs = dueMs;
     this.#times.renewAt(lease, dueMs);
   }
@@ -290,6 +315,7 @@ export class Renewer {
     this.partner?.receive();
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#context.clock);
     this.#checkWallClock(wallMs - nowMs);
+    // As in `held`, a lease past its safe deadline is lost, even if a response is waiting in the socket.
     this.#times.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     const postpone = lateMs > pauseThresholdMs && !this.#postponed;
     this.#postponed = postpone;
@@ -315,11 +341,11 @@ export class Renewer {
    * been suspended, which stops the monotonic clock and its timers while TTLs keep running on the members.
    */
   #checkWallClock(aheadMs: number): void {
-    const jumpedMs = aheadMs - this.#wallAheadMs;
+    const gainMs = aheadMs - this.#wallAheadMs;
+    const hasJumped = gainMs > clockJumpThresholdMs;
     // A small gain is not recorded, so that several add up to a jump.
-    if (jumpedMs > 0 && jumpedMs <= clockJumpThresholdMs) return;
-    this.#wallAheadMs = aheadMs;
-    if (jumpedMs <= 0) return;
+    if (hasJumped || gainMs <= 0) this.#wallAheadMs = aheadMs;
+    if (!hasJumped) return;
     for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#times.scheduleDeadlineCheck(lease);
   }
 
@@ -372,20 +398,6 @@ export class Renewer {
   }
 }
 
-/** The maximum time between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
-const clockCheckIntervalMs = 1_000;
-/** The wall clock jumped if it gained more than this on the monotonic clock. */
-const clockJumpThresholdMs = 20;
-/** The time allowed for reading responses that arrived during a pause. */
-const graceMs = 20;
-/**
- * The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a
- * renewal period.
- */
-const unansweredPeriodsMax = 0.75;
-/** How long a stream without leases stays open for new ones. */
-const idleTimeoutMs = 1_000;
-
 /**
  * After an outage, most renewals are overdue, and sending them all at once would flood the new member. So when a stream
  * opens, this moves them from `ready` to later times. Leases that are urgent, that a caller waits for, or that are not
@@ -405,6 +417,7 @@ function spreadMissedRenewals(ready: ReadyQueue, times: RenewalTimes, clock: Clo
     }
     if (atMs <= nowMs) continue;
     ready.delete(lease);
+    // Only this renewal moves. `dueMs` stays, so the later ones keep their times.
     times.renewAt(lease, atMs);
   }
   if (mostUrgent === undefined) return;

@@ -25,7 +25,7 @@ export interface JobInfo {
   readonly runs: readonly JobRun[];
   readonly schedule: ScheduleRecord | undefined;
   readonly pauses: readonly Pause[];
-  /** The job has run by a cron expression, and an operator has removed its schedule. */
+  /** The job's last run was by a cron expression, and an operator has removed its schedule. */
   readonly isRemoved: boolean;
   /** The latest time that was started, whether by a schedule or by its name. */
   readonly latestMs: number | undefined;
@@ -39,37 +39,61 @@ export function toJobInfo(
   { scheduled, pauses }: ScheduleValue,
 ): JobInfo {
   const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
-  const { period, lastRun } = record ?? {};
-  // The last run was for the record's `period`. That serves both `every` and `cron`, but only `every` sets `calledMs`.
-  const ranByCron = period?.calledMs === undefined && period?.startMs === Date.parse(lastRun?.occurrence ?? '');
-  const isRemoved = ranByCron && scheduled === undefined;
-  return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, ...findFailure(record, runs) };
+  const isRemoved = record !== undefined && wasLastRunByCron(record) && scheduled === undefined;
+  const times = startedTimes(record);
+  const failed = findFailure(times, runs);
+  return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, latestMs: times[0]?.startMs, failed };
+}
+
+/** `period` has the latest time of either `every` or `cron`. Only `every` sets its `calledMs`. */
+function wasLastRunByCron({ period, lastRun }: JobRecord): boolean {
+  return period !== undefined && period.calledMs === undefined && period.startMs === Date.parse(lastRun.occurrence);
+}
+
+interface StartedTime {
+  readonly startMs: number;
+  readonly succeeded: boolean;
 }
 
 /**
- * Normally the last run that has ended decides. But if Tuesday's run has failed, and a backfill for Monday then
- * succeeds, Tuesday is still undone. So a failure of the latest time is reported despite later runs of earlier times.
+ * Latest first. A time may be listed twice, by its name and as the period, and a success then comes first. A name that
+ * is no time gets 0, so that no run counts as a backfill before it.
  */
-function findFailure(record: JobRecord | undefined, runs: readonly JobRun[]): Pick<JobInfo, 'latestMs' | 'failed'> {
-  const { period, named = [], lastRun } = record ?? {};
-  // Latest first. A time may be listed twice, by its name and as the period, and a success then comes first.
-  const times = [
+function startedTimes(record: JobRecord | undefined): readonly StartedTime[] {
+  const { period, named = [] } = record ?? {};
+  return [
     ...named.map(({ occurrence, succeeded }) => ({ startMs: parseTimeMs(occurrence) ?? 0, succeeded })),
     ...(period === undefined ? [] : [period]),
   ].sort((a, b) => b.startMs - a.startMs || Number(b.succeeded) - Number(a.succeeded));
-  const latestMs = times[0]?.startMs;
-  // A first attempt in progress is recorded as not succeeded, but has not failed either.
-  const runningMs =
-    lastRun?.result === 'running' && lastRun.attempt === 1 ? parseTimeMs(lastRun.occurrence) : undefined;
-  const latestEndedTime = times.find(({ startMs }) => startMs !== runningMs);
-  const lastEndedRun = runs.find(({ result }) => result !== 'running');
-  if (lastEndedRun === undefined) return { latestMs, failed: undefined };
-  const lastMs = parseTimeMs(lastEndedRun.occurrence);
-  // The latest time has failed, and the last run was a backfill.
-  if (latestEndedTime?.succeeded === false && lastMs !== undefined && lastMs < latestEndedTime.startMs) {
-    return { latestMs, failed: new Date(latestEndedTime.startMs).toISOString() };
+}
+
+/**
+ * Returns the occurrence to report as failed. The last run that has ended decides, unless it was a backfill and the
+ * latest time is still undone:
+ *
+ * | Runs, in the order in which they were made | Reported |
+ * |--------------------------------------------|----------|
+ * | Monday fails, Tuesday succeeds             | nothing  |
+ * | Tuesday succeeds, Monday's backfill fails  | Monday   |
+ * | Tuesday fails, Monday's backfill succeeds  | Tuesday  |
+ */
+function findFailure(times: readonly StartedTime[], runs: readonly JobRun[]): string | undefined {
+  const ended = runs.find(({ result }) => result !== 'running');
+  if (ended === undefined) return undefined;
+  const undoneMs = latestTimeIfFailed(times, runs[0]);
+  const endedForMs = parseTimeMs(ended.occurrence);
+  if (undoneMs !== undefined && endedForMs !== undefined && endedForMs < undoneMs) {
+    return new Date(undoneMs).toISOString();
   }
-  return { latestMs, failed: lastEndedRun.result === 'succeeded' ? undefined : lastEndedRun.occurrence };
+  return ended.result === 'succeeded' ? undefined : ended.occurrence;
+}
+
+/** A time whose first attempt is in progress is passed over. It is recorded as not succeeded, but has not failed. */
+function latestTimeIfFailed(times: readonly StartedTime[], lastRun: JobRun | undefined): number | undefined {
+  const isFirstAttemptRunning = lastRun?.result === 'running' && lastRun.attempt === 1;
+  const runningMs = isFirstAttemptRunning ? parseTimeMs(lastRun.occurrence) : undefined;
+  const latest = times.find(({ startMs }) => startMs !== runningMs);
+  return latest?.succeeded === false ? latest.startMs : undefined;
 }
 
 /**
@@ -88,7 +112,8 @@ const failureMsMax = 86_400_000;
 
 export function activePause(pauses: readonly Pause[], nowMs: number): Pause | undefined {
   const last = pauses.at(-1);
-  return last?.isResumed !== true && nowMs < (last?.untilMs ?? Number.POSITIVE_INFINITY) ? last : undefined;
+  if (last === undefined || last.isResumed === true) return undefined;
+  return nowMs < (last.untilMs ?? Number.POSITIVE_INFINITY) ? last : undefined;
 }
 
 export function needsAttention(status: JobStatus): boolean {
@@ -116,7 +141,10 @@ export function formatMissed({ fromMs, toMs, isUnknown }: MissedTimes): string {
   return `${isUnknown ? 'may or may not have run for' : 'missed'} ${formatTime(fromMs)}${toMs > fromMs ? ` to ${formatTime(toMs)}` : ''}`;
 }
 
-/** The job's last runs, latest first. The missed times are among them, unless a full record has only later runs. */
+/**
+ * The job's last runs, latest first, with the missed times in their place. If the record is full and has only later
+ * runs, it may have dropped others in between. That place is then unknown, and the missed times are left out.
+ */
 export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | MissedTimes)[] {
   const missed = schedule?.missed;
   if (missed === undefined) return runs;
@@ -124,14 +152,18 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
   return laterCount > earlierRunsMax ? runs : [...runs.slice(0, laterCount), missed, ...runs.slice(laterCount)];
 }
 
-/** The cells are the name with its namespace, the status, next time and earlier results, and those of `runCells`. */
+/**
+ * Returns the name, status, next time and earlier results, followed by `runCells` of the last run. For example:
+ * `shop/backup`, `ok`, `2027-01-05T02:30:00Z`, `ok failed ok`, …
+ */
 export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number) => string): readonly string[] {
   const [last, ...earlier] = jobHistory(job);
   const pause = activePause(job.pauses, nowMs);
   const expectsRun = pause === undefined || pause.untilMs !== undefined;
   const formatEarlier = (each: JobRun | MissedTimes): string =>
     'result' in each ? each.result.replace('succeeded', 'ok') : each.isUnknown ? 'unknown' : 'missed';
-  const [status, cells] = [jobStatus(job, nowMs), runCells(last, formatDuration)];
+  const status = jobStatus(job, nowMs);
+  const cells = runCells(last, formatDuration);
   // The cells show only the last run. If the status is due to another occurrence, the result names that too.
   const isOtherFailed = status === 'failed' && job.failed !== job.runs[0]?.occurrence;
   return [

@@ -1,11 +1,23 @@
 /**
- * The keys of a job, and the values in them (docs/reference/key-layout.md#jobs). A job has a lock, a *record* of what
- * has run (`JobRecord`), a *schedule* of what is to run (`ScheduleValue`), and an *archive* of older named occurrences.
+ * The keys of a job, and the values in them (docs/reference/key-layout.md#jobs). The job `backup` has these:
  *
- * An *occurrence* is what the job runs once for: a period of `every`, a time of a cron expression, or a name that the
- * caller gives. Each run is one *attempt* at an occurrence. Periods and scheduled times start in increasing order, so
- * the record has the latest (`period`) and a summary of the rest (`past`). Names have no order, and are listed singly.
- * Below, a *time* is a period or a scheduled time, and an *instance* is a process that has called `client.schedule`.
+ * | Key                    | Name       | Value                                       |
+ * |------------------------|------------|---------------------------------------------|
+ * | `once:backup/…`        | lock       | The process that runs the job               |
+ * | `once:backup:last`     | *record*   | What has run (`JobRecord`)                  |
+ * | `once:backup%schedule` | *schedule* | What is to run (`ScheduleValue`)            |
+ * | `once:backup%ran/…`    | *archive*  | A named occurrence, once the record is full |
+ *
+ * An *occurrence* is what the job runs once for, and each run is one *attempt* at an occurrence. There are three kinds:
+ *
+ * | Option       | Occurrence                                | Where the record has it                             |
+ * |--------------|-------------------------------------------|-----------------------------------------------------|
+ * | `every`      | A period, such as the hour from 03:00     | The latest in `period`, earlier ones in `past`      |
+ * | `cron`       | A scheduled time, such as Monday's 02:30  | Likewise                                            |
+ * | `occurrence` | A name, such as `invoice-17`              | Each singly in `named`, because names have no order |
+ *
+ * Below, the *times* of a job are its occurrences of the first two kinds, which start in increasing order. An
+ * *instance* is a process that has called `client.schedule`.
  */
 
 import { jobKeyPrefix } from '../../proto/coordination-key.ts';
@@ -45,43 +57,43 @@ export interface NamedOccurrence extends StartedOccurrence {
   readonly occurrence: string;
 }
 
-/** The latest period or scheduled time that was started. */
+/** The latest time that was started. Despite its name, it also serves a job with `cron`. */
 export interface PeriodRecord extends StartedOccurrence {
-  /** Milliseconds since 1970, like `timeMs`. */
+  /** The start of the period, or the scheduled time. Like the other times here, it is in ms since 1970. */
   readonly startMs: number;
-  /**
-   * The *job's time*, which is the caller's clock with a correction (client/once/job-time.ts), when the start was
-   * recorded. That was just before `lease` was granted.
-   */
+
+  // A caller whose clock is wrong would choose the wrong period. A leasehold cluster reports its clocks to correct
+  // that, but etcd does not. There, each start leaves a clock for the next caller: the time is now `timeMs` plus the
+  // age of `lease` (client/once/etcd-time.ts).
+  /** The caller's corrected clock when the start was recorded, just before `lease` was granted. */
   readonly timeMs: number;
-  /**
-   * A lease ID in decimal, for a job with `every` on etcd; otherwise 0. The lease is never renewed, so its remaining
-   * TTL shows how much time has passed since `timeMs`.
-   */
+  /** A lease ID in decimal, or 0 except with `every` on etcd. It is never renewed, so its TTL shows its age. */
   readonly lease: string;
-  /** The host from whose clock `timeMs` derives. A warning about a wrong clock names it (client/once/etcd-time.ts). */
+  /** The host from whose clock `timeMs` derives. A warning about a wrong clock names it. */
   readonly clockHost: string;
-  /** With `every`, the job's time at the call that made this period's first attempt. */
+
+  // A scheduler may call just around the boundary of two periods, once a little before it and next a little after. By
+  // the clock alone, a period would then get two calls or none. So `periodOf` in client/once/occurrences.ts also
+  // compares each call with the previous one. Only `every` sets these two fields.
+  /** The caller's corrected clock at the call that made this period's first attempt. */
   readonly calledMs?: number | undefined;
-  /**
-   * Whether `calledMs` is about a whole number of periods after that of the previous record, as a scheduler's calls
-   * are. `periodOf` in client/once/occurrences.ts uses both fields to place a call near the boundary of two periods.
-   */
+  /** Whether that call came about a whole number of periods after the one before, as a scheduler's calls do. */
   readonly isRegular?: boolean | undefined;
-  /** The start of the latest earlier period that has succeeded. `stateOf` reports a late call for it as succeeded. */
+
+  /** The `startMs` of the latest earlier time that has succeeded. A late call for that time is told so. */
   readonly succeededMs?: number | undefined;
 }
 
 /** The times of a job: those of an expression, or the multiples of a period. */
 export type Timetable = { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
 
-/** The times that were started before the latest period. */
+/** The times that were started before the one in `period`. */
 export interface PastTimes {
   /**
    * Oldest first. A span covers consecutive times, from `fromMs` to `toMs`, with the same `attempt` and `succeeded`.
    */
   readonly spans: readonly (Timetable & StartedOccurrence & { readonly fromMs: number; readonly toMs: number })[];
-  /** Only the latest spans are kept, so they do not show whether the times up to this one have run. */
+  /** The last time that the spans no longer cover, as old ones are dropped. Times up to it may or may not have run. */
   readonly forgottenMs?: number | undefined;
 }
 
@@ -154,6 +166,7 @@ export interface ScheduleValue {
 export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], request: undefined };
 
 export const earlierRunsMax = 4;
+/** A lock's keys have a slash after the name, so even the job `backup:last` has no key like the record of `backup`. */
 const recordSuffix = ':last';
 /** No escaped name contains `%s`, so this key cannot be mistaken for another job's. */
 const scheduleSuffix = '%schedule';
@@ -225,15 +238,11 @@ export function encodeJobRecord({ lastRun, earlier, ...rest }: JobRecord): strin
 export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[]): JobRecord | undefined {
   try {
     const { client, lastRun, earlier = [], period, past, named } = JSON.parse(decodeUtf8(value));
-    const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period ?? {};
     const isValid =
       client === 'leasehold' &&
       [lastRun, ...earlier].every(isRun) &&
-      typeof clockHost === 'string' &&
-      [calledMs, succeededMs].every(Number.isFinite) &&
-      [startMs, timeMs].every(isTime) &&
-      /^\d+$/.test(lease) &&
-      (past === undefined || (past.spans.every(isSpan) && isTime(past.forgottenMs ?? 0))) &&
+      isPeriod(period ?? {}) &&
+      (past === undefined || (past.spans.every(isSpan) && fitsDate(past.forgottenMs ?? 0))) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
     if (!isValid) return undefined;
     const decodeRun = (run: JobRun): JobRun => {
@@ -253,20 +262,31 @@ function isRun(run: Readonly<Record<string, unknown>>): boolean {
     results.includes(result) &&
     [occurrence, error, stderr, host, label].every(isText) &&
     [attempt, pid, duration].every(Number.isFinite) &&
-    isTime(startedAt)
+    fitsDate(startedAt)
+  );
+}
+
+/** Any field may be absent. */
+function isPeriod(period: Readonly<Record<string, unknown>>): boolean {
+  const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period;
+  return (
+    isText(clockHost) &&
+    [calledMs, succeededMs].every(Number.isFinite) &&
+    [startMs, timeMs].every(fitsDate) &&
+    /^\d+$/.test(String(lease))
   );
 }
 
 function isSpan({ fromMs, toMs, attempt, cron, timeZone, everyMs }: Readonly<Record<string, unknown>>): boolean {
   const hasTimes = everyMs === undefined ? [cron, timeZone].every(isText) : Number(everyMs) > 0;
-  return hasTimes && Number.isFinite(attempt) && [fromMs, toMs].every(isTime);
+  return hasTimes && Number.isFinite(attempt) && [fromMs, toMs].every(fitsDate);
 }
 
 function isText(value: unknown): boolean {
   return typeof value === 'string';
 }
 
-function isTime(ms: unknown): boolean {
+function fitsDate(ms: unknown): boolean {
   return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime());
 }
 
@@ -284,12 +304,12 @@ export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefine
       (catchUpMs === undefined || catchUpMs >= 0) &&
       Math.abs(zoneOffsetMs ?? 0) < 86_400_000 &&
       (attempts === undefined || attempts >= 1) &&
-      [afterMs, nextMs, changedMs ?? 0, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(isTime);
+      [afterMs, nextMs, changedMs ?? 0, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(fitsDate);
     const isValid =
       client === 'leasehold' &&
       (hasExpression || (cron === undefined && pauses.length > 0)) &&
       pauses.every(isPause) &&
-      (request === undefined || (isText(request.occurrence) && [request.attempt, request.untilMs].every(isTime)));
+      (request === undefined || (isText(request.occurrence) && [request.attempt, request.untilMs].every(fitsDate)));
     const scheduled = { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs };
     return isValid ? { scheduled: hasExpression ? scheduled : undefined, pauses, request } : undefined;
   } catch {
@@ -298,10 +318,13 @@ export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefine
 }
 
 function isPause({ fromMs, untilMs = 0, by, why = '' }: Readonly<Record<string, unknown>>): boolean {
-  return [fromMs, untilMs].every(isTime) && [by, why].every(isText);
+  return [fromMs, untilMs].every(fitsDate) && [by, why].every(isText);
 }
 
-/** The median of the members' clocks. If their number is even or 0, the caller's clock is added to make it odd. */
+/**
+ * The clock with which a schedule's fields are compared: the median of the members' clocks. If their number is even or
+ * 0, the caller's clock is added to make it odd.
+ */
 export function clusterTimeMs(clocksMs: readonly number[], ownMs: number): number {
   const all = clocksMs.length % 2 === 0 ? [...clocksMs, ownMs] : clocksMs;
   return all.toSorted((a, b) => a - b)[all.length >> 1] as number;

@@ -91,7 +91,8 @@ export class Cleanup {
       await this.#context.calls
         .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable', isUrgent: true }, settings)
         .catch((error: unknown) => {
-          if (isTransient(error) && !isRefusal(error)) throw error;
+          const isOutage = isTransient(error) && !isRefusal(error);
+          if (isOutage) throw error;
         });
     }
     let inDoubt = false;
@@ -158,6 +159,7 @@ export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeou
   // The writes and the deletions run one after the other, and share the time.
   const timeout = rewrites.length > 0 ? timeoutMs / 2 : timeoutMs;
   await Promise.allSettled(rewrites.map((txn) => calls.call('txn', txn, { kind: 'repeatable' }, { timeout })));
+  // No two candidates share a key, so no tokens need to be compared.
   const batches: Promise<unknown>[] = [];
   for (let start = 0; start < keys.length; start += txnOpsMax) {
     const success = keys.slice(start, start + txnOpsMax).map(({ key }) => ({ requestDeleteRange: { key } }));

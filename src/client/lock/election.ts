@@ -153,7 +153,7 @@ export class Election {
     });
   }
 
-  /** Whether to campaign again after this error. */
+  /** Whether to campaign again. `lease_lost` under a session that is still held means that only the key was deleted. */
   #shouldRetry(error: unknown): error is LeaseError {
     const { session } = this.#options;
     return isTransient(error) || (hasCode(error, 'lease_lost') && (session === undefined || session.held()));

@@ -1,15 +1,21 @@
 /**
- * An acquired lock, from its acquisition until its key is deleted. It ends in one of four ways, and `#end` aborts its
- * signal in each:
+ * An acquired lock, from its acquisition until its key is deleted. It *ends* once, in one of four ways, and `#end` then
+ * aborts its signal:
  *
- * - The holder *releases* it, which deletes the key.
- * - It is *lost* with its session's lease, as the session's signal reports.
- * - It is lost because someone else deletes its key, as a watch on the key reports.
- * - It is lost because it was held for longer than the option `maxHold`. The client then releases it for the holder.
+ * | End                                   | Reported by          | Code of `#loss` | `release`             |
+ * |---------------------------------------|----------------------|-----------------|-----------------------|
+ * | The holder releases it.               | `release`            | No loss         | Resolves              |
+ * | Its session's lease is lost.          | The session's signal | `lease_lost`    | Rejects with the loss |
+ * | Someone else deletes its key.         | A watch on the key   | `not_held`      | Rejects with the loss |
+ * | It is held for longer than `maxHold`. | A timer              | `not_held`      | Rejects with the loss |
  *
- * The holder calls `release` even after a loss, because the key may still exist and the session is still in use. The
- * first call goes to `#releaseHeld` or `#releaseLost`. Later ones return its result, unless the request of
- * `#releaseHeld` has failed: `#retryRelease` then sends another.
+ * The holder calls `release` even after a loss, because the key may still exist and the session is still in use. Only
+ * after `maxHold` does the client call it for the holder. The first call goes to `#releaseHeld` or `#releaseLost`.
+ * Later ones return its result, unless the request of `#releaseHeld` has failed: `#retryRelease` then sends another.
+ *
+ * Some internal methods serve callers with needs of their own. Whoever acquires the lock starts `maxHold`, because a
+ * job counts it only from the start of its run. Partitions use `interrupt`, which aborts the signal without ending the
+ * lock. `leasectl lock` uses `countEndAsLoss` and `recordLoss`, and `exceedMaxHold` once it has stopped a command.
  *
  * After a pause of the process, timers fire late, and the holder could act on a lock that has passed on. So whatever
  * tells the holder about the lock first reads the clocks (`checkForLoss`).
@@ -33,7 +39,7 @@ import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
 
 interface HoldOptions {
-  /** How long after the acquisition the watch on the key begins; at once by default. */
+  /** Delays the watch on the key, so that a lock that is held briefly needs none. By default it begins at once. */
   readonly watchDelayMs?: number;
   /** Describes the holder, and is stored in the key. Undefined in an election, whose value is the application's. */
   readonly identity?: Identity;
@@ -73,7 +79,7 @@ export class Held implements AsyncDisposable {
   // How the lock has ended.
   /** Undefined while the lock is held. `#endError` turns `'released'` into an error only when one is needed. */
   #endReason: LeaseError | 'released' | undefined;
-  /** Like `#endReason`, but stays undefined after a release. */
+  /** The same error as `#endReason` if the lock was lost, and otherwise undefined. */
   #loss: LeaseError | undefined;
   /** The lock was lost because the client was closed. `release` then rejects with `closed`. */
   #wasHeldAtClose = false;
@@ -94,9 +100,9 @@ export class Held implements AsyncDisposable {
   // The option `maxHold`.
   #maxHold: MaxHold | undefined;
   /** Aborts when `maxHold` is exceeded, which ends the wait for the callback. */
-  #exceeded: AbortController | undefined;
-  /** Set if the lock was lost by exceeding `maxHold`. See `#lostValue`. */
-  #exceededValue: Uint8Array | undefined;
+  #callbackWait: AbortController | undefined;
+  /** The limit, if exceeding it is what ended the lock. */
+  #exceededMs: number | undefined;
 
   // The release.
   /** What `release` has returned, and returns again unless `#releaseFailed` is set. */
@@ -116,13 +122,10 @@ export class Held implements AsyncDisposable {
     const { session } = acquired.handle;
     // If the lease is already lost, this ends the lock at once, and no watch is needed.
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
-    if (this.#endReason === undefined) {
-      this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
-    }
+    if (this.#endReason !== undefined) return;
+    this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
     if (watchDelayMs === undefined) this.#watchKey();
-    else if (this.#endReason === undefined) {
-      this.#watchTimer = parts.context.clock.after(watchDelayMs, () => this.#watchKey());
-    }
+    else this.#watchTimer = parts.context.clock.after(watchDelayMs, () => this.#watchKey());
   }
 
   /**
@@ -150,7 +153,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Whether `maxHold` is what ended the lock. */
   get hasExceededMaxHold(): boolean {
-    return this.#exceededValue !== undefined;
+    return this.#exceededMs !== undefined;
   }
 
   /** @internal Why it was lost; undefined if it is held or was released. */
@@ -195,7 +198,8 @@ export class Held implements AsyncDisposable {
    */
   release(settings: CallSettings = {}): Promise<void> {
     if (this.#releaseFailed) this.#releaseResult = this.#retryRelease(settings);
-    // If `maxHold` has passed unnoticed, this check releases the lock itself, and so sets `#releaseResult`.
+    // If `maxHold` has passed unnoticed, this check runs `exceedMaxHold`. That stops the limit and calls this method
+    // again. The inner call finds no limit, makes the release and sets `#releaseResult`, which the outer one returns.
     this.checkForLoss();
     this.stopMaxHold();
     if (this.#releaseResult !== undefined) return this.#releaseResult;
@@ -224,7 +228,8 @@ export class Held implements AsyncDisposable {
       throw error;
     }
     await (this.#releaseResult ?? this.release()).catch((cause: LeaseError) => {
-      // A deletion that failed is retried in the background. Any other error of `release` means that the lock was lost.
+      // `release` rejects for two reasons. If its request has failed, the lock was held to the end, and the deletion is
+      // retried in the background, so the call succeeds. Otherwise the lock was lost.
       if (!this.#releaseFailed) throw lostDuringCallbackError(this.#loss ?? cause);
     });
     return result;
@@ -235,7 +240,7 @@ export class Held implements AsyncDisposable {
     const { clock } = this.parts.context;
     const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
     this.#maxHold = { ms, start: readClocks(clock), timer };
-    this.#exceeded = new AbortController();
+    this.#callbackWait = new AbortController();
   }
 
   /** @internal */
@@ -248,18 +253,18 @@ export class Held implements AsyncDisposable {
   exceedMaxHold(ms: number): void {
     this.stopMaxHold();
     if (this.#endReason === undefined) {
-      this.#exceededValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
+      this.#exceededMs = ms;
       this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
     }
     // A lock that was already lost is released too. Its callback may hang and never release it, and its session would
     // then stay in use for ever.
     void this[Symbol.asyncDispose]();
-    this.#exceeded?.abort(lostDuringCallbackError(this.#endError()));
+    this.#callbackWait?.abort(lostDuringCallbackError(this.#endError()));
   }
 
   /** @internal Runs `work`, but rejects without waiting for it once the maximum hold time is exceeded. */
   withinMaxHold<T>(work: () => T | Promise<T>): T | Promise<T> {
-    const signal = this.#exceeded?.signal;
+    const signal = this.#callbackWait?.signal;
     return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
   }
 
@@ -316,6 +321,7 @@ export class Held implements AsyncDisposable {
     }
   }
 
+  /** Returns why the lock has ended. Call it only after the end, because it takes any other state for a release. */
   #endError(): LeaseError {
     if (!(this.#endReason instanceof LeaseError)) this.#endReason = new LeaseError('not_held', 'the lock was released');
     return this.#endReason;
@@ -353,7 +359,7 @@ export class Held implements AsyncDisposable {
    * no such value is needed.
    */
   #lostValue(): Uint8Array | undefined {
-    if (this.#exceededValue !== undefined) return this.#exceededValue;
+    if (this.#exceededMs !== undefined) return encodeIdentity({ ...this.#identity, maxHoldMs: this.#exceededMs });
     const isLost = this.#endCountsAsLoss || this.acquired.handle.session.lease.lost === 'unreachable';
     return isLost && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }

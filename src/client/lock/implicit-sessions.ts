@@ -40,6 +40,7 @@ interface ActiveSession {
   readonly ready: Promise<Session>;
   readonly isReused: boolean;
   renewal: Promise<void> | undefined;
+  /** Cancels `renewal`, whose listener would otherwise keep the lease renewed after its last use. */
   stopRenewal?: AbortController;
   session: Session | undefined;
   refCount: number;
@@ -121,7 +122,10 @@ export class ImplicitSessions {
     const { session } = idle;
     const granted = session.lease.lastConfirmation;
     // The timer is late if the process was paused.
-    if (this.#remainingIdleMs(granted) <= 0) return void this.#revokeIdle(ttlMs);
+    if (this.#remainingIdleMs(granted) <= 0) {
+      this.#revokeIdle(ttlMs);
+      return undefined;
+    }
     idle.revokeTimer.cancel();
     this.#idle.delete(ttlMs);
     session.lease.resume();
@@ -177,8 +181,9 @@ export class ImplicitSessions {
     if (entry.renewal !== undefined) entry.stopRenewal?.abort();
     const granted = session.lease.lastConfirmation;
     const idleMs = this.#remainingIdleMs(granted);
+    const wasActive = this.#forget(entry);
     // Only a session that is neither discarded nor lost becomes idle.
-    if (!this.#forget(entry) || !session.held() || idleMs <= 0) return await session.close(settings);
+    if (!wasActive || !session.held() || idleMs <= 0) return await session.close(settings);
     const revokeTimer = this.#parts.context.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
     this.#idle.set(entry.ttlMs, { session, revokeTimer });
     session.lease.suspend();

@@ -3,6 +3,18 @@
  * each of its names. A request runs within a `Wait`, which enforces its timeout and signal, and repeats `#attempt`
  * after an outage. Each attempt gets a session, and enters the lock's queue as a new `Candidate` (queue.ts). The key
  * that it acquires becomes a `Held`.
+ *
+ * The method and the option `timeout` decide what ends a request (`waitOptionsOf`):
+ *
+ * | `timeout`  | If the lock is not free, `lock` | In an outage, `lock`           | In an outage, `tryLock` |
+ * |------------|---------------------------------|--------------------------------|-------------------------|
+ * | None       | Waits                           | Retries, but see below         | Fails at once           |
+ * | 0          | Fails at once                   | Fails at once                  | Fails at once           |
+ * | Finite     | Waits until the timeout         | Retries until the timeout      | Like `lock`             |
+ * | `Infinity` | Waits                           | Retries                        | Like `lock`             |
+ *
+ * `tryLock` never waits for a holder. A `lock` with neither timeout nor signal fails at once if the client has never
+ * reached the cluster, because nothing else would end the wait of a client whose endpoints are wrong.
  */
 
 import { hostname } from 'node:os';
@@ -81,7 +93,7 @@ interface LockRequest extends LockCall {
   readonly subject: string;
   readonly queue: WireRange;
   readonly mode: Mode;
-  /** Shared by all names of the call. Undefined if the wait is unlimited. */
+  /** Shared by all names of the call. Undefined without the option `timeout`; with `Infinity`, it is infinite. */
   readonly deadline: Deadline | undefined;
   /** Set while the call holds other names, which it must release if this request gives up its place (queue.ts). */
   readonly onGiveUp?: (() => void) | undefined;
@@ -221,7 +233,7 @@ export class Locks {
     const { queue, mode, options, onGiveUp } = request;
     if (!this.#entering.tryAcquire(1)) await this.#waitForPermit(wait);
     // The permit is returned as soon as the key is written or the attempt fails, and not held during the wait.
-    // `hasResponse` tells the limiter that the cluster responds, so that requests without a permit keep waiting.
+    // `hasResponse` tells the limiter that the cluster responds, which puts off the deadlines in `#waitForPermit`.
     let isEntering = true;
     const onEntered = (hasResponse = true): void => {
       if (isEntering) this.#entering.release(1, hasResponse);
@@ -237,23 +249,25 @@ export class Locks {
     } catch (error) {
       onEntered(isResponse(error));
       // The request may have reused the lease of an earlier lock, which someone has revoked since. That revocation was
-      // not aimed at this request, so it starts again with another lease.
+      // not aimed at this request, so it starts again. The session has been discarded, so it gets another lease.
       if (candidate?.reliesOnIdleLease !== true || !hasCode(error, 'lease_lost')) throw error;
       return await this.#attempt(request, wait);
     }
   }
 
   /**
-   * A request that fails in an outage must not wait here for ever, so it gets the client's timeout. That deadline is
-   * not strict: it is put off while the requests ahead get responses. `wait.signal` enforces the caller's own timeout.
+   * Some requests are to fail at once in an outage (see the header). One that waits here sends nothing, and would never
+   * notice the outage. So it fails if the requests ahead of it get no response for the client's timeout. Other requests
+   * wait until `wait.signal` aborts, which enforces the caller's own timeout.
    */
   async #waitForPermit(wait: Wait): Promise<void> {
     const { context } = this.#parts;
     const timeoutMs = wait.endsAtFailure ? context.timeoutMs : Number.POSITIVE_INFINITY;
-    // If the caller's timeout ends the wait here, its error gives this reason.
+    // If the caller's timeout ends the wait here, its error gives this reason. So only a success restores the old one.
     const { blockedBy } = wait;
     wait.blockedBy ??= () => context.explain('earlier lock requests of this client have got no response yet');
-    await context.calls.waitForPermit(this.#entering, 1, new Deadline(context.clock, timeoutMs, wait.signal, false));
+    const isStrict = false;
+    await context.calls.waitForPermit(this.#entering, 1, new Deadline(context.clock, timeoutMs, wait.signal, isStrict));
     wait.blockedBy = blockedBy;
   }
 }
@@ -263,11 +277,9 @@ function isOneName(names: KeyLike | readonly string[]): names is KeyLike {
 }
 
 function waitOptionsOf({ isTry, deadline, subject, options: { signal } }: LockRequest): WaitOptions {
-  // A `tryLock` without a timeout, or any call with a timeout of 0, fails at the first error. The client's default
-  // timeout bounds each of its RPCs.
+  // A single attempt gets no deadline. The client's default timeout bounds each of its RPCs.
   const isSingleAttempt = deadline === undefined ? isTry : deadline.totalMs === 0;
   if (isSingleAttempt) return { signal, subject, fails: 'always' };
-  // Without a timeout or a signal, nothing would end the wait of a client whose endpoints are wrong.
   const fails = signal === undefined && deadline === undefined ? 'ifUnreached' : undefined;
   return { signal, subject, fails, deadline: Number.isFinite(deadline?.totalMs) ? deadline : undefined };
 }

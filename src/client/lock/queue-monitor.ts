@@ -11,7 +11,9 @@
  *   hands the lock over to it, with no further call.
  * - Far from the front, it watches a few keys some places ahead. When one is deleted, the next cycle begins.
  *
- * Whenever the monitor may have missed something, it ends the cycle, and so reads again.
+ * Whenever the monitor may have missed something, it ends the cycle, and so reads again. It finds such cases by
+ * comparing tokens with revisions: a waiter's *token* is the revision that created its key, so a read at that revision
+ * or a later one has seen the key.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other), V9 (lock waiters eventually
  * acquire), V14 (unused locks are granted).
  */
@@ -29,7 +31,7 @@ import type { WatchEvent } from '../watch/events.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { BlockerChecks } from './blocker-checks.ts';
-import { findBlockers, type Mode, nearDistance, type Predecessors, parseMode } from './mode.ts';
+import { exclusive, findBlockers, type Mode, nearDistance, type Predecessors, parseMode } from './mode.ts';
 import { type Front, type QueueView, readQueue } from './queue-reads.ts';
 import type { QueueKey, Revisions } from './queue-txns.ts';
 
@@ -83,7 +85,7 @@ export class QueueMonitors {
     return this.#monitors.size > 0 && this.#monitors.has(keyId(queue.key));
   }
 
-  /** Call `waitForLock` on the result at once. */
+  /** Call `waitForLock` on the result at once. A monitor is removed only when its last waiter has gone. */
   of(queue: WireRange): QueueMonitor {
     const id = keyId(queue.key);
     const monitor = this.#monitors.get(id) ?? new QueueMonitor(this.#parts, queue, () => this.#monitors.delete(id));
@@ -109,9 +111,10 @@ export class QueueMonitor {
   /** In a far cycle, the oldest waiter's key and those just ahead of it, oldest first. Only for `predecessors`. */
   #nearest: readonly Uint8Array[] = [];
   /**
-   * How many more keys the next read lists. Any number of readers can hold a lock, so a waiter can hold it although
-   * its key lies beyond `#front`. A cycle finds only one such waiter, the oldest. To serve many in few cycles, each
-   * that finds one lengthens the list.
+   * How many more keys the next read lists. A read lock can have any number of holders, so a waiter can hold it
+   * although its key lies beyond `#front`. Suppose that 1,000 read locks of other clients are ahead of 50 of this one.
+   * A read lists about 50 keys, none of them this client's, and `#followOldest` hands over to only one waiter. So that
+   * this does not take 50 cycles, each such cycle adds twice the length of its list to the next.
    */
   #extraLength = 0;
   #cycle: Cycle | undefined;
@@ -137,7 +140,8 @@ export class QueueMonitor {
 
   #joinCycle(waiter: Waiter): void {
     // The response that created this key can arrive after a read that has listed it. The key may have been first in
-    // that list, in which case no deletion will follow to wake its waiter. So the queue is read again.
+    // that list, in which case no deletion will follow to wake its waiter. So the queue is read again. If the
+    // cycle's read is still pending, its revision is 0, and `#runCycle` will find this waiter among the others.
     if (waiter.token <= (this.#cycle?.revision ?? 0n)) this.#endCycle();
     else if (this.#cycle?.phase === 'far') this.#watchOwnKey(waiter);
   }
@@ -152,7 +156,8 @@ export class QueueMonitor {
     const known = this.#nearest.length > 0 ? this.#nearest : [...this.#front.values()].map((kv) => kv.key);
     const own = known.findIndex((each) => Buffer.compare(each, key) === 0);
     const older = (own < 0 ? known : known.slice(0, own)).toReversed();
-    const hasOwnMode = (each: Uint8Array): boolean => mode.tag === '' || this.#mode(each).tag === mode.tag;
+    // An exclusive lock treats all keys alike.
+    const hasOwnMode = (each: Uint8Array): boolean => mode.tag === exclusive.tag || this.#mode(each).tag === mode.tag;
     return { sameMode: older.filter(hasOwnMode), otherMode: older.find((each) => !hasOwnMode(each)) };
   }
 
@@ -207,14 +212,20 @@ export class QueueMonitor {
     else await this.#followFront(cycle, nearWaiter);
   }
 
-  /** Runs if no waiter is near the front. The keys just ahead of the oldest show whether it holds, or what to watch. */
+  /**
+   * Runs if no waiter is near the front. `view` has the key of the cycle's oldest waiter (`own`), and those just ahead
+   * of it, newest first. They show whether it holds the lock, or what to watch. That waiter may have got the lock or
+   * failed earlier in this cycle, and `#handOver` and `#fail` then have no effect.
+   */
   async #followOldest(cycle: Cycle, view: QueueView): Promise<void> {
     const { oldest } = cycle;
     if (view.own === undefined) return this.#fail(oldest, keyDeletedError());
     const blockers = findBlockers(oldest.mode, view);
-    if (blockers === undefined) {
-      // It holds the lock. If it is still a waiter, `#handOverAtFront` has missed it, so its key lies beyond the list.
-      if (this.#waiters.has(oldest.id)) this.#extraLength = 2 * view.front.kvs.length;
+    const holdsLock = blockers === undefined;
+    if (holdsLock) {
+      // `#handOverAtFront` has served the holders in the list.
+      const liesBeyondList = this.#waiters.has(oldest.id);
+      if (liesBeyondList) this.#extraLength = 2 * view.front.kvs.length;
       return this.#handOver(oldest, view.own);
     }
     this.#extraLength = 0;
@@ -226,6 +237,7 @@ export class QueueMonitor {
 
   async #read({ oldest, stop: { signal } }: Cycle): Promise<QueueView> {
     const { context } = this.#parts;
+    // The number of a read lock's holders is unknown. `#extraLength` makes up for it if there are more.
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
     // The list covers the holders, the places that count as near, and this client's other waiters behind them.
     const length =
@@ -331,6 +343,7 @@ export class QueueMonitor {
     waiter.ownWatch = watch;
     const follow = async (): Promise<void> => {
       for await (const event of watch) {
+        // The watch shows only deletions, and a resync with the key's present state after a compaction.
         const exists = event.type === 'resync' && event.items.some((kv) => kv.createRevision === waiter.token);
         if (!exists) this.#fail(waiter, keyDeletedError());
       }

@@ -4,9 +4,16 @@
  * queue, and reads their responses.
  *
  * A *candidate* is a holder or a waiter. Read locks and semaphores put the *tag* of their mode (mode.ts) before the
- * lease, as in `jobs/shared:…` and `jobs/limit:3:…`, so the keys of one mode form a range. The range of `jobs/` can
- * also have keys that are no candidates: data, or the lock `jobs/nightly`. A transaction's compares and counts cannot
- * tell those apart, so the caller sometimes needs a further step.
+ * lease, so the keys of one mode form a range. The range of the queue `jobs` can have these keys:
+ *
+ *     jobs/7f3a-1           a candidate for the exclusive lock, with the lease 7f3a
+ *     jobs/limit:3:7f3a-2   a candidate for a semaphore with the limit 3
+ *     jobs/shared:7f3a-3    a candidate for a read lock
+ *     jobs/nightly/7f3a-4   no candidate: it belongs to the lock `jobs/nightly`
+ *     jobs/total            no candidate: it is an application's *data*
+ *
+ * A transaction's compares and counts cannot tell the last two from candidates. If such a key is in the way, the caller
+ * (queue.ts) has to read the queue, or enter it without a condition.
  */
 
 import type { KeyValue } from '../../proto/generated/messages.ts';
@@ -54,9 +61,14 @@ export function isDirectlyUnder(queue: WireRange, key: Uint8Array): boolean {
   return hasPrefix(key, queue.key) && !key.includes('/'.charCodeAt(0), queue.key.length);
 }
 
-/** Whether a key in the queue's range is a candidate's. Data and the keys of longer names are not. */
+/**
+ * Whether a key in the queue's range is a candidate's: it lies directly under the name, and is named after its lease.
+ * A key that was put again may have moved to another lease, as when a leader resumes, and can still count.
+ */
 export function isCandidate(queue: WireRange, { key, lease, version }: KeyValue): boolean {
-  return isInQueue(queue.key.length - 1, keyId(key), lease, version > 1n);
+  const nameLength = queue.key.length - 1;
+  const isRewritten = version > 1n;
+  return isInQueue(nameLength, keyId(key), lease, isRewritten);
 }
 
 export function tagRange(queue: WireRange, tag: string): WireRange {
@@ -93,13 +105,18 @@ export interface Revisions {
 }
 
 /**
- * When `enterTxn` writes the candidate's key:
- * - `ifFree`: unless another key excludes the candidate. A full semaphore is still entered, because a transaction
- *   cannot compare counts.
- * - `ifSameLimit`: unless the candidate is a semaphore, and one with another limit is queued.
- * - `behindWaiter`: like `ifSameLimit`, for a client that already has a waiter in the queue. The candidate expects to
- *   wait too, so the transaction omits the counts that could prove that it holds the lock.
- * - `always`.
+ * When `enterTxn` writes the candidate's key. No condition is needed for safety, because the order of the keys decides
+ * who holds the lock, and different limits exclude each other like different modes (mode.ts).
+ *
+ * | Condition      | Used                               | Enters unless there is a key of               | Counts keys |
+ * |----------------|------------------------------------|-----------------------------------------------|-------------|
+ * | `ifFree`       | For a try, which does not wait     | Another mode; for an exclusive lock, any mode | Yes         |
+ * | `ifSameLimit`  | For a request that waits           | Another limit, if it is a semaphore           | Yes         |
+ * | `behindWaiter` | If the client already has a waiter | Another limit, if it is a semaphore           | No          |
+ * | `always`       | After the result `undecided`       | -                                             | Yes         |
+ *
+ * The counts can prove that the candidate holds the lock at once, which is unlikely behind a waiter. A transaction
+ * cannot compare them, so even `ifFree` enters a full semaphore.
  */
 export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'behindWaiter' | 'always';
 
@@ -116,19 +133,26 @@ export type Entry =
 
 /** The ranges that must be empty for the candidate to enter. */
 function excludingRanges(candidate: QueueKey, when: EntryCondition): readonly WireRange[] {
-  if (when !== 'ifFree') return when === 'always' ? [] : otherLimitRanges(candidate);
+  if (when === 'always') return [];
+  if (when === 'ifSameLimit' || when === 'behindWaiter') return otherLimitRanges(candidate);
   return candidate.mode === exclusive ? [candidate.queue] : otherModeRanges(candidate);
 }
 
+function countedRanges({ queue, mode }: QueueKey): readonly WireRange[] {
+  return mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
+}
+
 /**
- * Builds the idempotent transaction that enters the queue. If it succeeds, the responses are the put, the number of
- * keys under the name and, unless the mode is exclusive, the number of those with its tag. Otherwise they are the
- * candidate's own key, and the first key of each range that may be in the way.
+ * Builds the idempotent transaction that enters the queue. `parseEntry` relies on the order of its responses:
+ *
+ * - On success: the put, the number of all keys in the range, and the number of those with the candidate's tag. An
+ *   exclusive lock has only the first count, and `behindWaiter` has neither.
+ * - On failure: the candidate's own key, and then the first key of each range that may be in the way.
  */
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: EntryCondition): Txn {
-  const { queue, mode, key } = candidate;
+  const { key } = candidate;
   const excluding = excludingRanges(candidate, when);
-  const counted = when === 'behindWaiter' ? [] : mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
+  const counted = when === 'behindWaiter' ? [] : countedRanges(candidate);
   // The keys of another limit come first, so that `parseEntry` reports that conflict whatever else is in the way.
   const sampled = when === 'ifFree' ? [...otherLimitRanges(candidate), ...excluding] : excluding;
   return {
@@ -160,6 +184,7 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
   const found = response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
   const other = found.find((kv) => isCandidate(queue, kv));
   if (other === undefined) return { type: 'undecided' };
+  // A semaphore samples no key with its own tag, so another semaphore's key has another limit.
   const isSemaphore = hasPrefix(other.key, tagRange(queue, semaphoreTag).key);
   if (isSemaphore && mode.tag.startsWith(semaphoreTag)) throw limitConflictError(candidate, other.key);
   return { type: 'taken' };
@@ -167,8 +192,9 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
 
 /** Whether the counts of `enterTxn` show that all keys under the name have this mode, and can hold it together. */
 function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
-  const counts = responses.slice(1).map(({ responseRange }) => Number(responseRange?.count));
-  return counts.length > 0 && counts.every((count) => count === counts[0] && count <= capacity);
+  // `count` is that of the keys with this mode, which for an exclusive lock are all. Without counts, nothing is proved.
+  const [total, count = total] = responses.slice(1).map(({ responseRange }) => Number(responseRange?.count));
+  return count !== undefined && count === total && count <= capacity;
 }
 
 function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {

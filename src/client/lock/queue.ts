@@ -1,10 +1,18 @@
 /**
  * A place in the queue of a lock or an election. A *candidate* takes three steps:
  *
- * 1. It enters the queue with a transaction that writes its key (queue-txns.ts). If the lock is free, the response
- *    usually proves that the candidate holds it.
- * 2. Otherwise it waits until its `QueueMonitor` hands the lock over.
+ * 1. It enters the queue with a transaction that writes its key, such as `jobs/LEASE-SERIAL` for the lock `jobs`.
+ * 2. Unless it holds the lock at once, it waits until its `QueueMonitor` hands the lock over.
  * 3. It returns an `AcquiredKey`. If the wait ends early instead, it leaves the queue by deleting its key.
+ *
+ * The transaction has a condition (`EntryCondition` in queue-txns.ts), and one of four results:
+ *
+ * | Result      | Key written | Meaning                                                                        |
+ * |-------------|-------------|--------------------------------------------------------------------------------|
+ * | `holding`   | Yes         | The response proves that the candidate holds the lock.                         |
+ * | `queued`    | Yes         | Only a read of the queue can tell whether it does.                             |
+ * | `taken`     | No          | Another candidate is in the way. Only a try (`ifFree`) gets this result.       |
+ * | `undecided` | No          | A key that is no candidate is in the way, such as the data `jobs/total`.       |
  *
  * A candidate may be unable to read its queue while its lease is still renewed. Its key would then reach the front
  * unnoticed, and block all others. So such a candidate *gives up*: it deletes its key, and its caller tries again with
@@ -115,11 +123,12 @@ export class Candidate {
   /** Enters the queue, and waits until it holds the lock. */
   async acquire(): Promise<AcquiredKey> {
     const revisions = await this.#underSession(async (signal) => {
-      // The two conditions differ only in cost (`EntryCondition`). Both keep a semaphore out of a queue that has
-      // another limit, and always hold for other modes.
+      // Both conditions only make a semaphore throw if the queue has another limit. `behindWaiter` saves the member the
+      // work of counting the queue, and so never yields `holding`.
       const isBehindWaiter = this.#parts.monitors.hasWaiters(this.#queueKey.queue);
       let entry = await this.#enter(isBehindWaiter ? 'behindWaiter' : 'ifSameLimit', signal);
-      // Data under the lock's name can fail the condition too. It must not keep the candidate out for ever.
+      // A key that is no candidate must not keep this one out for ever. If it hides a semaphore with another limit,
+      // this candidate waits for that one, as for any other mode.
       if (entry.type === 'undecided') entry = await this.#enter('always', signal);
       if (entry.type === 'holding') return entry;
       if (entry.type === 'queued') return await this.#waitForLock(entry.token, signal);
@@ -133,15 +142,14 @@ export class Candidate {
     const revisions = await this.#underSession(async (signal) => {
       const isFree = (view: QueueView): boolean => findBlockers(this.#queueKey.mode, view) === undefined;
       let entry = await this.#enter('ifFree', signal);
-      // Data under the lock's name has failed the condition, so the lock may be free or not. A key that enters only to
-      // leave again could make another client's try fail. So this first reads the queue, and then enters as `acquire`
-      // does if the lock is free.
+      // The lock may be free or not. A key that enters only to leave again could make another client's try fail. So
+      // this first reads the queue, and enters as `acquire` does only if the lock is free.
       if (entry.type === 'undecided' && isFree(await this.#read(undefined, signal))) {
         entry = await this.#enter('ifSameLimit', signal);
         if (entry.type === 'undecided') entry = await this.#enter('always', signal);
       }
       if (entry.type === 'holding') return entry;
-      if (entry.type !== 'queued') return undefined;
+      if (entry.type === 'taken' || entry.type === 'undecided') return undefined;
       const view = await this.#read(entry.token, signal);
       if (view.own === undefined) throw keyDeletedError();
       return isFree(view) ? view.own : undefined;
@@ -154,8 +162,8 @@ export class Candidate {
 
   /**
    * Runs `action` with a signal that aborts when the wait or the session ends, or the candidate gives up. If `action`
-   * acquires the lock, it resolves to the key's revisions, and this does what remains before the caller may use the
-   * lock. Leaves the queue after any failure.
+   * acquires the lock, it resolves to the key's revisions, and this then claims any slot and awaits any renewal.
+   * Leaves the queue after any failure.
    */
   async #underSession<T extends Revisions | undefined>(action: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { session, renewal } = this.#handle;
@@ -169,7 +177,7 @@ export class Candidate {
         const holder = { ...this.#queueKey, ...result, value: this.#value };
         this.#slot = await claimSlot(this.#parts.context, holder, this.#wait, stop.signal);
       }
-      // A lease that was idle has only part of its TTL left, so the caller gets the lock only after its renewal.
+      // A lease that was idle has only part of its TTL left. Its reuse has started a renewal, which must come first.
       if (renewal !== undefined && result !== undefined) await unlessAborted(renewal, stop.signal);
       return result;
     } catch (error) {
@@ -238,6 +246,7 @@ export class Candidate {
     const { cleanup } = this.#parts;
     const removal = {
       key: this.#queueKey.key,
+      // No other candidate ever has this key, so it is deleted without comparing a token.
       token: undefined,
       createInDoubt: this.#createInDoubt,
       handle: this.#handle,
@@ -282,7 +291,7 @@ export class Candidate {
       this.#stop.abort(invalidArgument(`${wait.subject} would wait forever: ${reason}`)),
     );
     this.#monitor = monitor;
-    // An alarm, such as that of a full quota, fails a new lock request. This one has a place to lose, and so waits on.
+    // An alarm, such as that of a full quota, fails a new lock request. This one keeps its place in the queue.
     wait.outlastsAlarms = true;
     // The reason that the error of a timeout gives.
     wait.blockedBy = () => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders();

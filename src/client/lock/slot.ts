@@ -7,6 +7,10 @@
  * (free-slots.ts), such as "slots 7 to 99 were free at revision 50". The next holder starts from the newest note, and
  * reads only the keys that were written since. It reads all holders only if it finds no note, or the note has no slot
  * left.
+ *
+ * No claim is overlooked that way. One that was written up to revision 50 is not among the note's slots, and the
+ * transaction that writes the new claim reads all that were written after 50. An old note can only lack slots that have
+ * become free since.
  * Invariants: F8 (semaphores respect their limit, and their slots are unique).
  */
 import type { KeyValue } from '../../proto/generated/messages.ts';
@@ -38,7 +42,7 @@ interface Written {
 }
 
 const read = { kind: 'read', isUrgent: true } as const;
-/** Usually enough: the holder's own key, the last claim, and a key from before that claim's note. */
+/** Three keys are usually enough: the holder's own, the last claim, and one from before that claim's note. */
 const recentKeysMin = 4;
 const lastWrittenFirst = sortFields({ by: 'modRevision', order: 'descending' });
 
@@ -55,12 +59,14 @@ export async function claimSlot(
   wait: Wait,
   signal: AbortSignal,
 ): Promise<number> {
-  const [lastByQueue, id] = [lastClaims.getOrInsertComputed(context, () => new Map()), keyId(holder.queue.key)];
+  const lastByQueue = lastClaims.getOrInsertComputed(context, () => new Map());
+  const id = keyId(holder.queue.key);
   const earlier = lastByQueue.get(id) ?? Promise.resolve();
   const slot = unlessAborted(earlier, signal).then(() => new Claim(context, holder, wait, signal).run());
-  const end: Promise<boolean> = Promise.allSettled([earlier, slot]).then(
-    () => lastByQueue.get(id) === end && lastByQueue.delete(id),
-  );
+  // A cancelled claim can end before the earlier one, so the next waits for both. The last claim removes the entry.
+  const end: Promise<void> = Promise.allSettled([earlier, slot]).then(() => {
+    if (lastByQueue.get(id) === end) lastByQueue.delete(id);
+  });
   lastByQueue.set(id, end);
   return await slot;
 }
@@ -87,14 +93,17 @@ class Claim {
     for (let spread = 1; ;) {
       const slot = free && pickSlot(free, spread, this.#context.clock.random());
       if (free === undefined || slot === undefined) {
+        // This finds a slot, because the other holders are fewer than the limit, and each claims at most one.
         free = await this.#readAll();
         continue;
       }
       const { own, claims, revision } = await this.#write(slot, free, modRevision);
-      if (decodeIdentity(own.value).slot === slot && !claims.includes(slot)) return slot;
+      // The compare also fails in the retry of a write that was applied, so only the key's value tells.
+      const isWritten = decodeIdentity(own.value).slot === slot;
+      if (isWritten && !claims.includes(slot)) return slot;
       ({ modRevision } = own);
       free = withoutClaims(free, claims, revision);
-      spread = 2 * Math.max(spread, 2 * claims.length);
+      spread = Math.max(2 * spread, 4 * claims.length);
     }
   }
 
@@ -108,16 +117,18 @@ class Claim {
       const request = { ...tagRange(queue, mode.tag), ...lastWrittenFirst, limit: BigInt(limit) };
       const response = await this.#retry((signal) => this.#context.calls.call('range', request, read, { signal }));
       const { kvs, more } = response;
-      const oldestRevision = kvs.at(-1)?.modRevision ?? 0n;
-      // A note is usable if the response reaches back to its revision. If it has all keys (not `more`), none is needed.
-      const note = more
-        ? this.#others(kvs)
-            .map((kv) => decodeFreeSlots(kv, mode.capacity))
-            .find((each) => each !== undefined && each.revision >= oldestRevision)
-        : this.#allFree();
-      if (note !== undefined) return withoutClaims(note, this.#claims(kvs), getHeader(response).revision);
+      // If the response has all keys, it shows every claim, and no note is needed.
+      const free = more ? this.#findUsableNote(kvs) : this.#allFree();
+      if (free !== undefined) return withoutClaims(free, this.#claims(kvs), getHeader(response).revision);
     }
     return undefined;
+  }
+
+  /** `kvs` has the most recently written keys, newest first. A note is usable if they reach back to its revision. */
+  #findUsableNote(kvs: readonly KeyValue[]): FreeSlots | undefined {
+    const oldestRevision = kvs.at(-1)?.modRevision ?? 0n;
+    const notes = this.#others(kvs).map((kv) => decodeFreeSlots(kv, this.#holder.mode.capacity));
+    return notes.find((note) => note !== undefined && note.revision >= oldestRevision);
   }
 
   async #readAll(): Promise<FreeSlots> {
@@ -145,7 +156,7 @@ class Claim {
       this.#context.calls.call('txn', txn, { kind: 'repeatable' }, { signal }),
     );
     // The read of the holder's key follows the put, if that was made.
-    const own = firstKv(response, Number(response.succeeded));
+    const own = firstKv(response, response.succeeded ? 1 : 0);
     if (own?.createRevision !== token) throw keyDeletedError();
     const claims = this.#claims(response.responses.at(-1)?.responseRange?.kvs ?? []);
     return { own, claims, revision: getHeader(response).revision };

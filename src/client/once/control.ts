@@ -6,8 +6,10 @@
  * - A *pause* is an interval in which no scheduled time runs. It stays in the key after its end, until the schedule has
  *   moved past it, so that its times are not made up.
  * - A *request* asks for one attempt at one time. The *instances*, the processes that have called `client.schedule`,
- *   watch the key, and the one that starts the attempt removes the request. `run` polls the job's record for the
- *   result.
+ *   watch the key, and the one that starts the attempt removes the request.
+ *
+ * `run` chooses the time (`#chooseTimeMs`), keeps its request stored until the attempt has started (`#request`), and
+ * then polls the job's record for the result (`#runAttempt`).
  *
  * Invariants: F17 (a pause holds, and a requested run has its true result).
  */
@@ -15,7 +17,7 @@ import { administrativeKey, type JobAct } from '../../proto/administrative.ts';
 import { withAnySignal } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { pollDelayMs } from '../backoff.ts';
-import { sleep } from '../clock.ts';
+import { type Clock, sleep } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { cancelledError, invalidArgument, LeaseError } from '../errors.ts';
 import { formatIdentity, labelLengthMax } from '../listing/identity.ts';
@@ -93,10 +95,38 @@ const takeMsMax = 15_000;
 /** A request ends after this time unless it is renewed, so one whose caller has died starts no run much later. */
 const requestMs = 60_000;
 const pollMsMax = 500;
+/** What a poll returns while it has no result. */
+const pollAgain = undefined;
 /** Ended pauses add up while no instance runs that would remove them. Only this many of the latest are kept. */
 const pausesMax = 20;
 /** About 300 years. */
 const pauseMsMax = 1e13;
+const beforeAllTimes = 0;
+
+/** Formats a time like `2027-01-05T01:30:00.000Z`, which is also the name of its occurrence. */
+const iso = (ms: number): string => occurrenceAt(ms).name;
+
+/** The time within which an instance must take a request: `takeMsMax` since something was last in its way. */
+class TakeLimit {
+  readonly #clock: Clock;
+  #startMs = 0;
+  /** The mod revision of the job's record at the last poll. */
+  #recordRevision: bigint | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Starts the time at the first poll, and again during or after another run, and behind another's request. */
+  observe({ isLocked, modRevision }: JobState, isBehindRequest: boolean): void {
+    if (isLocked || modRevision !== this.#recordRevision || isBehindRequest) this.#startMs = this.#clock.monotonicMs();
+    this.#recordRevision = modRevision;
+  }
+
+  hasPassed(): boolean {
+    return this.#clock.monotonicMs() - this.#startMs > takeMsMax;
+  }
+}
 
 /** A job of `client.schedule` or `client.once`, wherever it runs. Created by `client.job`. */
 export class JobControl {
@@ -120,7 +150,8 @@ export class JobControl {
     const state = await this.#read(settings);
     if (!exists(state)) return undefined;
     const { scheduled, nowMs } = state;
-    const [pause, missed] = [activePause(state.pauses, nowMs), scheduled?.missed];
+    const pause = activePause(state.pauses, nowMs);
+    const missed = scheduled?.missed;
     const until = pause?.untilMs === undefined ? undefined : iso(pause.untilMs);
     return {
       ...this.#statusOf(state),
@@ -151,7 +182,8 @@ export class JobControl {
         const remedy = 'give a new length or, to remove its end, for: Infinity';
         throw invalidArgument(`${this.#subject} is already paused until ${iso(active.untilMs)}; ${remedy}`);
       }
-      const [untilMs, why] = [forMs && nowMs + forMs, options.why?.slice(0, labelLengthMax)];
+      const untilMs = forMs === undefined ? undefined : nowMs + forMs;
+      const why = options.why?.slice(0, labelLengthMax);
       const pause = { fromMs: active?.fromMs ?? nowMs, untilMs, by: this.#caller, why: why ?? active?.why };
       return [...pauses.filter((each) => each !== active), pause];
     });
@@ -237,9 +269,12 @@ export class JobControl {
     const cron = storedCron(scheduled);
     // Suppose that the job ran at 03:00, and its expression was then changed to 02:30. A run for today's 02:30 would
     // repeat that work. So times before the change need `force`, and the default is the last time that was started.
-    const changedMs = record?.period ? (scheduled.changedMs ?? 0) : 0;
-    const startedMs = record?.period?.startMs ?? 0;
-    if (at === undefined) return cron.latest(nowMs) < changedMs ? startedMs : cron.latest(nowMs);
+    // If no time was ever started, there is nothing to repeat.
+    const changedMs = (record?.period ? scheduled.changedMs : undefined) ?? beforeAllTimes;
+    if (at === undefined) {
+      const latestMs = cron.latest(nowMs);
+      return latestMs < changedMs ? (record?.period?.startMs ?? 0) : latestMs;
+    }
     const timeMs = typeof at === 'string' ? parseTimeMs(at) : at.getTime();
     if (timeMs === undefined || !(timeMs > 0)) {
       const example = iso(cron.latest(nowMs));
@@ -248,6 +283,7 @@ export class JobControl {
     if (timeMs > nowMs) {
       throw invalidArgument(`${iso(timeMs)} lies in the future; the latest time is ${iso(cron.latest(nowMs))}`);
     }
+    // A time that was started is the job's own under any expression, and `run` checks whether it has succeeded.
     if (force === true || lastAttempt({ name: iso(timeMs) }, state) > 0) return timeMs;
     if (timeMs < changedMs) {
       const fact = `lies before the expression was changed, at ${iso(changedMs)}, and the job may have run at another time`;
@@ -262,38 +298,41 @@ export class JobControl {
   }
 
   /**
-   * Keeps the request stored until the attempt has started, and resolves to the read that shows that. It withdraws the
-   * request and rejects if `signal` aborts, or if no instance starts it although nothing is in its way for `takeMsMax`.
+   * Keeps the request stored until the attempt has started, and resolves to the read that shows that. Each poll reads
+   * the keys, and takes the first of these steps that applies:
+   *
+   * 1. If the attempt has started, it is done.
+   * 2. If `signal` has aborted or the `TakeLimit` has passed, it withdraws the request, and rejects.
+   * 3. If the request is not stored or is about to expire, it stores it.
    */
   async #request(wanted: Omit<RunRequest, 'untilMs'>, signal: AbortSignal | undefined): Promise<Read> {
-    const { clock } = this.#context;
     const { occurrence, attempt } = wanted;
-    const isOwn = ({ request }: Read): boolean => request?.occurrence === occurrence && request.attempt === attempt;
+    const limit = new TakeLimit(this.#context.clock);
     // Only the first write is declared as an operator's action; the others renew it.
     let act: ReturnType<typeof declare> | undefined = declare('job run');
-    // No record has revision -1, so the first poll starts the time limit.
-    let [freeSinceMs, recordRevision] = [0, -1n];
     const poll = async (): Promise<Read | undefined> => {
+      // These calls get no signal, because the request must still be withdrawn after it has aborted.
       const state = await this.#read({}, occurrence);
       if (lastAttempt({ name: occurrence }, state) >= attempt) return state;
+      const isOwn = state.request?.occurrence === occurrence && state.request.attempt === attempt;
       const requestLeftMs = (state.request?.untilMs ?? 0) - state.nowMs;
-      // The time limit starts again during another run, after one that has changed the record since the last poll, and
-      // while another operator's request is stored.
-      const isBehindOther =
-        state.isLocked || state.modRevision !== recordRevision || (requestLeftMs > 0 && !isOwn(state));
-      if (isBehindOther) freeSinceMs = clock.monotonicMs();
-      recordRevision = state.modRevision;
-      if (signal?.aborted === true || clock.monotonicMs() - freeSinceMs > takeMsMax) {
-        // If an instance takes the request at this moment, the write fails, and the next read shows the run.
-        if (isOwn(state) && !(await this.#store.writeSchedule({ ...state, request: undefined }, state, {}))) return;
+      const isBehindRequest = !isOwn && requestLeftMs > 0;
+      limit.observe(state, isBehindRequest);
+      if (signal?.aborted === true || limit.hasPassed()) {
+        // If an instance takes the request at this moment, the write fails, and the next poll shows the run.
+        const isWithdrawn = !isOwn || (await this.#store.writeSchedule({ ...state, request: undefined }, state, {}));
+        if (!isWithdrawn) return pollAgain;
         const message = `no instance has taken ${this.#subject} within ${takeMsMax / 1_000} s; start one with its schedule, or restart one whose run hangs`;
         throw signal?.aborted === true ? cancelledError(signal) : new LeaseError('timeout', message);
       }
-      // The key has room for one request. This one is stored once another has expired, and renewed after half its time.
-      if (state.scheduled === undefined || requestLeftMs > (isOwn(state) ? requestMs / 2 : 0)) return;
-      const request = { ...wanted, untilMs: state.nowMs + requestMs };
-      if (await this.#store.writeSchedule({ ...state, request }, state, {}, act)) act = undefined;
-      return;
+      // The key has room for one request, and only while the job has a schedule.
+      const hasRoom = state.scheduled !== undefined && !isBehindRequest;
+      const isFresh = isOwn && requestLeftMs > requestMs / 2;
+      if (hasRoom && !isFresh) {
+        const request = { ...wanted, untilMs: state.nowMs + requestMs };
+        if (await this.#store.writeSchedule({ ...state, request }, state, {}, act)) act = undefined;
+      }
+      return pollAgain;
     };
     return await this.#poll(poll, signal);
   }
@@ -309,7 +348,7 @@ export class JobControl {
       runsOf(record).find((run) => parseTimeMs(run.occurrence) === parseTimeMs(occurrence) && run.attempt === attempt);
     const poll = async (): Promise<Read | undefined> => {
       const state = await this.#read({ signal }, occurrence);
-      return findRun(state)?.result === 'running' ? undefined : state;
+      return findRun(state)?.result === 'running' ? pollAgain : state;
     };
     const state = findRun(started)?.result === 'running' ? await this.#poll(poll, signal) : started;
     const run = findRun(state);
@@ -323,14 +362,17 @@ export class JobControl {
       const message = `${this.#subject} ${outcome} for ${occurrence} on ${formatIdentity(run)}: ${run.error ?? 'its process crashed or was cut off'}`;
       throw new LeaseError('job_failed', message, { cause: run, mayHaveApplied: true });
     }
-    // The record has only the last five runs, and this is no longer one. It still shows whether any attempt succeeded,
-    // which tells this attempt's result unless an earlier one had succeeded.
+    // The record has only the last five runs, and this is no longer one. It still shows whether any attempt succeeded.
+    // If none had before, that tells whether this one has succeeded or failed. Otherwise its result is unknown.
     if (!hadSucceeded && findStarted({ name: occurrence }, state)?.succeeded === true) return { occurrence, attempt };
     const message = `${this.#subject} has run for ${occurrence}, but later runs have replaced its result`;
     throw new LeaseError(hadSucceeded ? 'unknown' : 'job_failed', message, { mayHaveApplied: true });
   }
 
-  /** Repeats `poll`, also through outages, until it has a result. It is called once more after `signal` aborts. */
+  /**
+   * Repeats `poll`, also through outages, until it has a result. An abort of `signal` only ends the sleeps and the
+   * retries. So `poll` is called again after it, and must then reject.
+   */
   async #poll(poll: () => Promise<Read | undefined>, signal: AbortSignal | undefined): Promise<Read> {
     const context = this.#context;
     for (let polls = 0; ; polls++) {
@@ -350,7 +392,6 @@ export class JobControl {
 }
 
 const forceAdvice = 'to run it anyway, use force';
-const iso = (ms: number): string => occurrenceAt(ms).name;
 
 function describeNoInstance({ scheduled, record }: Read): string {
   const onceAdvice = 'run a job of "once" by calling it with the time as its occurrence, and with retry';
@@ -375,12 +416,13 @@ function declare(act: JobAct): Readonly<Record<string, string>> {
  */
 function withPauses(state: Read, pauses: readonly Pause[]): ScheduleValue {
   const { scheduled, nowMs } = state;
-  if (scheduled === undefined) return { ...state, pauses: pauses.filter((each) => activePause([each], nowMs)) };
+  const isInForce = (pause: Pause): boolean => activePause([pause], nowMs) !== undefined;
+  if (scheduled === undefined) return { ...state, pauses: pauses.filter(isInForce) };
   const cron = storedCron(scheduled);
-  const ended = pauses.filter((each) => activePause([each], nowMs) === undefined);
-  const isNeeded = (pause: Pause): boolean =>
-    !ended.includes(pause) || cron.next(pause.fromMs - 1) < (pause.untilMs ?? 0);
-  const value = { ...state, pauses: pauses.filter(isNeeded).slice(-pausesMax) };
+  // `next` returns a time after its argument, so the `- 1` includes `fromMs` itself.
+  const coversTime = ({ fromMs, untilMs }: Pause): boolean => cron.next(fromMs - 1) < (untilMs ?? 0);
+  const value = { ...state, pauses: pauses.filter((each) => isInForce(each) || coversTime(each)).slice(-pausesMax) };
+  // The schedule stays at the same `afterMs`. This call only computes the fields that depend on the pauses.
   return withPosition(value, cron, scheduled.afterMs, scheduled);
 }
 

@@ -3,8 +3,15 @@
  * last read, plus the puts that its watches have shown since. With it, the instance sees without a request that another
  * has started a run. The copy can be late, so it only decides how long to wait; every write follows a read.
  *
- * The instance gets the state from `observe`, or from `refresh` if the copy is unusable, and then waits with
- * `untilChange`. A change between the two calls is not missed: it ends that wait at once.
+ * The instance repeats two steps. It gets the state from `observe`, or from `refresh` if the copy is unusable, and then
+ * waits with `untilChange`. The first step resets the flag `#change`, any later change sets it, and the wait ends as
+ * soon as it is set. So a change between the two steps is not missed. These events count as a change:
+ *
+ * | Event                                   | The next `observe` returns              |
+ * |-----------------------------------------|-----------------------------------------|
+ * | A watch shows a put.                    | The copy with that put                  |
+ * | A watch has missed events, or it fails. | Nothing, so the instance reads the keys |
+ * | The instance calls `invalidate`.        | Nothing, so the instance reads the keys |
  */
 import { onAbort } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
@@ -27,21 +34,23 @@ type Put = Pick<KeyValue, 'bytes' | 'modRevision'>;
 const ageMsMax = 3_600_000;
 /** Timers stop while a machine is suspended, so a wait compares the clocks this often. */
 const sleepMsMax = 60_000;
-/** While a watch is refused or the lock is held, the keys are read this often. */
+/** A refused watch is tried again after this long, and a wait for the lock ends. Each time, a read follows. */
 const readIntervalMs = 60_000;
 /** Most runs end within this time, and their result shows it. Only for a longer one is the lock watched. */
 const lockWatchDelayMs = 1_000;
+/** If the watch on the lock fails, the keys are read after this long. */
+const lockWatchBackoffMs = 1_000;
 
 export class JobMirror {
   readonly #pool: WatchStreamPool;
   readonly #name: string;
   readonly #stop: AbortSignal;
   #lastRead: (Observation & { readonly at: Instant }) | undefined;
-  /** False during a read, and whenever the copy may lack a change. */
+  /** Whether `observe` may use the copy. Every read sets it when it ends, even if a watch has failed meanwhile. */
   #isValid = false;
   /** The latest puts since the last read began. */
   #puts: { record?: Put; schedule?: Put } = {};
-  /** Aborts at the first change after the last call of `observe` or `refresh`. */
+  /** A flag that can be awaited. Aborting the controller sets it, and replacing the controller resets it. */
   #change = new AbortController();
 
   /** `stop` ends the watches and every wait. */
@@ -53,7 +62,9 @@ export class JobMirror {
 
   /** Replaces the copy by the result of `read`. */
   async refresh(read: () => Promise<Observation>): Promise<Observation> {
-    [this.#puts, this.#change, this.#isValid] = [{}, new AbortController(), false];
+    this.#puts = {};
+    this.#change = new AbortController();
+    this.#isValid = false;
     const observation = await read();
     this.#lastRead = { ...observation, at: readClocks(this.#pool.context.clock) };
     this.#isValid = true;
@@ -87,7 +98,8 @@ export class JobMirror {
     if (recordKv !== undefined && recordKv.modRevision > read.revision) {
       const record = decodeJobRecord(recordKv.bytes);
       if (record === undefined) return undefined;
-      // The lock is not watched here, so it counts as held while the record shows a run in progress.
+      // The lock is not watched here, so it counts as held while the record shows a run in progress. `revision`
+      // tells as of when that is known, and `untilUnlocked` watches from there. A schedule's put does not advance it.
       state = { ...state, record, revision: recordKv.modRevision, isLocked: record.lastRun.result === 'running' };
     }
     return state;
@@ -120,12 +132,15 @@ export class JobMirror {
   }
 
   /**
-   * Resolves at the next change, after `ms`, or when the copy gets too old. If `task` is given, those events only abort
-   * its signal, and this resolves when the task does, whether that is earlier or later.
+   * Resolves at the next change, after `ms`, or when the copy gets too old.
+   *
+   * With `task`, it resolves when the task does instead. Those three events then abort the task's signal.
    */
   async untilChange(ms: number, task?: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { clock } = this.#pool.context;
-    const [start, end] = [readClocks(clock), new AbortController()];
+    const start = readClocks(clock);
+    const end = new AbortController();
+    // The age of an unusable copy must not shorten the wait, which may be the backoff after a failed read.
     const ageMs = this.#lastRead === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#lastRead.at);
     const totalMs = Math.min(ms, ageMsMax - ageMs);
     const { signal } = end;
@@ -151,8 +166,8 @@ export class JobMirror {
    */
   async untilUnlocked({ state, nowMs }: Observation): Promise<void> {
     const { clock } = this.#pool.context;
-    // The copy may show a run that crashed long ago. Delaying the watch would then let other instances take the next
-    // run first, so it is delayed only for a run that has just started.
+    // The copy may show a run that crashed long ago. Delaying the watch would then make this instance miss its turn
+    // for the next run (turns.ts), so it is delayed only for a run that has just started.
     const run = state.record?.lastRun;
     const isNewRun = run?.result === 'running' && nowMs < run.startedAt + lockWatchDelayMs;
     const change = this.#change.signal;
@@ -161,7 +176,7 @@ export class JobMirror {
       if (signal.aborted) return;
       const options = { from: state.revision + 1n, only: 'delete', signal } as const;
       await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);
-      await watch.batch().catch(() => sleep(clock, lockWatchDelayMs, signal));
+      await watch.batch().catch(() => sleep(clock, lockWatchBackoffMs, signal));
     });
     // No put has ended the wait, so the copy still shows the lock as held. Only a read can tell.
     if (!change.aborted) this.invalidate();

@@ -80,6 +80,7 @@ export class OnceCall {
     }
     const cleanup = this.#kind.afterStart?.(outcome.record);
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, outcome);
+    // The schedules of a client that is running jobs let other instances go first (turns.ts).
     this.#parts.load.count++;
     try {
       return { ran: true, occurrence: outcome.record.lastRun.occurrence, value: await run.run(job) };
@@ -165,6 +166,7 @@ export class OnceCall {
     }
   }
 
+  /** The time left of the caller's timeout, or else of the default one. With a timeout of 0, there never is any. */
   #remainingMs(): number {
     const { clock, calls } = this.#parts.context;
     const { timeoutMs } = this.#request;
@@ -175,7 +177,7 @@ export class OnceCall {
 
   /**
    * Returns the settings for one request. The caller's timeout also bounds each request. The default timeout does not,
-   * because it is one period, which may be too short for a request.
+   * because it is one period, which may be too short for a request. Nor does 0, which only forbids waiting.
    */
   #settings(): CallSettings {
     const { options, timeoutMs = 0 } = this.#request;

@@ -39,7 +39,7 @@ const recoveryMsMax = 5_000;
  * A worker thread that reports no failure for this long is taken to have reconnected, even if no renewal was due to
  * show it. Its next failure counts as a new one.
  */
-const retryMsMax = 15_000;
+const failureGapMsMax = 15_000;
 
 export class LeaseOwner implements RenewalPartner {
   readonly #clock: Clock;
@@ -81,6 +81,7 @@ export class LeaseOwner implements RenewalPartner {
         this.#onFailed(message.reason);
         continue;
       }
+      // Any other message reports a member's response, so the worker thread no longer fails.
       this.#failure = undefined;
       const lease = this.#leases.get(message.serial);
       if (lease === undefined) continue;
@@ -142,9 +143,10 @@ export class LeaseOwner implements RenewalPartner {
   #onFailed(reason: string): void {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#failure;
-    const isOngoing = last !== undefined && nowMs - last.lastMs <= retryMsMax;
+    const isOngoing = last !== undefined && nowMs - last.lastMs <= failureGapMsMax;
     this.#failure = { ...(isOngoing ? last : { sinceMs: nowMs }), reason, lastMs: nowMs };
-    if (nowMs - (this.#failure.servedMs ?? nowMs) > recoveryMsMax) warnOnce(this.#failure);
+    const { servedMs } = this.#failure;
+    if (servedMs !== undefined && nowMs - servedMs > recoveryMsMax) warnOnce(this.#failure);
   }
 
   #sendHeartbeat(): void {
