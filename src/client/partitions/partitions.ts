@@ -173,8 +173,7 @@ export class Partitions implements AsyncDisposable {
    */
   async #leave(session: Session, reason: unknown): Promise<void> {
     const { calls, namespace } = this.#parts.context;
-    const anyToken = undefined;
-    const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), anyToken);
+    const txn = leaveTxn(instanceKey(this.#request, namespace, session.id), /* token */ undefined);
     await Promise.allSettled([
       this.#workers.stopAll(reason),
       calls.call('txn', txn, { kind: 'repeatable', isUrgent: true }, {}),

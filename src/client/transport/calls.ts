@@ -271,8 +271,7 @@ export class Calls {
       const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
       const mayRetry = this.#isRetryable(error) && !(plan.kind === 'once' && inDoubt);
       const isTooLate = delayMs + attemptMsMin >= leftMs;
-      const overdueMs = -leftMs;
-      if (!mayRetry || isTooLate) throw mentionProcessPause(error, overdueMs);
+      if (!mayRetry || isTooLate) throw mentionProcessPause(error, /* overdueMs */ -leftMs);
       return delayMs;
     };
     return retry(this.#context, { signal, pauseMs: giveUpOrBackOff }, async () =>

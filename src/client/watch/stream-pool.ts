@@ -225,8 +225,7 @@ class WatchGroup {
     this.#stream = undefined;
     stream.close();
     if (isPermanentError(error)) {
-      const onCreate = false;
-      for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, onCreate);
+      for (const subscriber of [...this.#subscribers]) subscriber.cancelled(error, /* onCreate */ false);
       return;
     }
     recordRetry(this.#context, 'a watch', error);

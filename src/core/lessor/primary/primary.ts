@@ -6,7 +6,13 @@
  * only if no later leader can expire the lease before the promised time (L1).
  *
  * The primary never changes the replicated lease table. It returns commands from `decide`, and learns of their effect
- * as every member does, when they are applied. `LeaderTasks` supplies the time and the events of Raft.
+ * as every member does, when they are applied. In each turn, the node and its `LeaderTasks` call it in this order:
+ *
+ *     inputs      `continuePromotion` while that lasts, and `renew` or `timeToLive` for each query
+ *     proposals   `decide`, and then `onProposed` or `onProposalDropped` for each command
+ *     Raft        `confirmRound`, when a quorum has confirmed the leader
+ *     entries     `onGranted`, `onRevoked` and the like, `onCommandApplied`, and in a new term `promote`
+ *     responses   `appliedTo`, `commitTo` and `takeResponses`
  *
  * docs/internals/tour.md follows a lease through this file.
  * Invariants: L1 (no early expiry), L2 (ended leases stay ended), L3 (only confirmed leaders expire leases), L11
@@ -68,7 +74,10 @@ export interface AddressedResponse<Key> {
 /** The commands that only a primary proposes. */
 export type PrimaryCommand = Expire | Checkpoint | Clear;
 
-/** Created at promotion and discarded at demotion, so that nothing carries over to another term (L3). */
+/**
+ * Created at promotion and discarded at demotion, so that nothing carries over to another term (L3). A leader accepts
+ * queries and proposes commands before its promotion, so those are tracked outside of this, and `demote` resets them.
+ */
 interface LeaderState {
   readonly term: Term;
   readonly decisions: PendingDecisions;
@@ -171,7 +180,7 @@ export class Primary<Key> {
       return undefined;
     }
     if (slot === NO_SLOT) return gone;
-    // A promotion sets the deadlines over several turns, and may not have reached this lease.
+    // A promotion sets the deadlines over several turns, and may not have reached this lease. Doing it twice is safe.
     if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, leaseMs);
     // The responses for one lease keep their order, so nothing overtakes a blocked renewal.
     if (!this.#queries.isBlocked(slot)) {
@@ -186,13 +195,16 @@ export class Primary<Key> {
 
   /** Returns what could end the lease within the TTL that an acknowledgement would promise, if anything. */
   #findObstacle({ decisions }: LeaderState, slot: number, query: ReceivedQuery<Key>): Obstacle | undefined {
-    // Followers can apply an entry before the leader does, so a client may know already that this lease has ended (L2).
+    // Followers can apply a revoke before the leader does, so a client may know already that this lease has ended (L2).
+    // A revoke that was proposed after the renewal's arrival cannot be known to its sender, and does not count.
     if (this.#revokes.precedes(query.id, query.arrival ?? 0)) return 'revoke';
     // The table shows a checkpoint until its clear is applied, which can be long after the commit. The commit is
-    // enough, because a successor applies all committed entries before it sets a deadline (L19).
+    // enough, because a successor applies all committed entries before it sets a deadline (L19). No later decision can
+    // be pending, because none is made about a lease until its clear is applied.
     if (decisions.hasCommittedClear(slot)) return undefined;
     // An expire that is on its way cannot be taken back, and a clear may yet be lost with this leader.
-    if (!decisions.mayClearOrExpire(slot)) return 'decision';
+    const isExpireOrClearPending = !decisions.mayClearOrExpire(slot);
+    if (isExpireOrClearPending) return 'decision';
     // Only a checkpoint can be pending now. Whether pending or stored, it tells a successor that less than a TTL is
     // left, which would be false after this renewal (L6).
     if (decisions.has(slot) || this.#table.remainingMsAt(slot) > 0) return 'checkpoint';
@@ -224,15 +236,20 @@ export class Primary<Key> {
 
   /**
    * Whether the query must wait, as a linearizable read does, until all that was committed before it is applied. That
-   * can take seconds behind a large write, so a renewal does it only where `#findObstacle` cannot see the danger (L19).
+   * can take seconds behind a large write, so a renewal does it only if `#findObstacle` cannot decide (L19). That
+   * sees revokes and the primary's own commands, but no unapplied grant, and no write that ends a key-bound lease.
    */
   #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
-    // A lease that is unknown here may be known to its client, from a follower that has applied the grant first.
+    // A lease that is unknown here may be known to its client, from a follower that has applied the grant first. And a
+    // renewal must not overtake a deferred one of its lease.
     if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
     return this.#mayLoseLastKey(id, slot);
   }
 
-  /** A key-bound lease ends with its last key, so a put or a delete can end it. It is safe if one key is left alone. */
+  /**
+   * A key-bound lease ends with its last key, so it is in danger if unapplied entries may put or delete all its keys.
+   * Only a few are examined. That may overlook a key that is left alone, which merely makes the renewal wait.
+   */
   #mayLoseLastKey(id: LeaseId, slot: number): boolean {
     if (!this.#table.isKeyBoundAt(slot)) return false;
     return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
@@ -275,8 +292,8 @@ export class Primary<Key> {
 
   /**
    * Continues the search for due leases in a turn without a `decide`. Each call examines a bounded number of leases,
-   * and `decide` runs only between entries. Under a stream of long commands, it alone would fall ever further behind
-   * (L4).
+   * and `decide` runs only between entries. Under a stream of long commands, a search that only `decide` advanced
+   * would fall ever further behind (L4).
    */
   findDueLeases(dueMs: DueTime): void {
     if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);
@@ -307,6 +324,7 @@ export class Primary<Key> {
    */
   promote(term: Term, before: LogEnd, leaseMs: LeaseTime, dueMs: DueTime): void {
     assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
+    // A leader that hands over sends its remaining TTLs (`exportTtls`). They count only if its log ended at `before`.
     this.remainingTtls.validateTransfer(before);
     const decisions = new PendingDecisions();
     const expiry = new Expiry(this.#table, decisions, this.#hasWaitingRenewal, dueMs);
@@ -353,7 +371,8 @@ export class Primary<Key> {
 
   #fallbackDeadlineMs(slot: number, leaseMs: LeaseTime): LeaseTime {
     if (this.#table.remainingMsAt(slot) > 0) return this.remainingTtls.checkpointDeadlineMs(slot);
-    // Renewals leave no record, so the previous leader may have acknowledged one at its last moment (L1).
+    // Renewals leave no record, so the previous leader may have acknowledged one at its last moment (L1). That needs
+    // the full TTL, to which `renewalDeadlineMs` adds the clocks' drift. The grace lets the holder find this leader.
     return renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs), this.#table.grantedMsAt(slot));
   }
 
@@ -372,8 +391,8 @@ export class Primary<Key> {
 
   /**
    * Returns the remaining TTL of every lease, for a leadership transfer. A renewal after this call would be missing
-   * from them, and the successor would expire its lease early. So the caller acknowledges none until another entry is
-   * committed, which makes the successor discard these TTLs (L7).
+   * from them, and the successor would expire its lease early. So the caller acknowledges none until it has committed
+   * another entry. A successor is then elected with a longer log than these TTLs name, and discards them (L7).
    */
   *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
@@ -384,7 +403,7 @@ export class Primary<Key> {
     }
   }
 
-  /** Repeats all checkpoints, because a restarted member cannot deduct the time since it applied them. */
+  /** Repeats all checkpoints for a follower that may have restarted, and so has forgotten when it applied them. */
   repeatCheckpoints(dueMs: DueTime): void {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
@@ -519,7 +538,7 @@ export class Primary<Key> {
 
   readonly #isBlocked = (slot: number): boolean => this.#queries.isBlocked(slot);
 
-  /** The first blocked query of a lease is always a renewal. */
+  /** A time-to-live query is blocked only behind a renewal, so a blocked lease always has one. */
   readonly #hasWaitingRenewal = (slot: number): boolean =>
     this.#queries.isBlocked(slot) || this.#queries.hasDeferredRenewal(this.#table.idAt(slot));
 

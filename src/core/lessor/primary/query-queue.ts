@@ -12,7 +12,7 @@
  * A deferred or blocked query does not hold up `#queue`, so other leases are served meanwhile. The confirmed renewals
  * of one lease keep their order, as a keep-alive stream promises: `Primary` puts a renewal behind one of its lease that
  * waits (`hasDeferredRenewal`, `isBlocked`), and `takeReady` returns those that have waited first.
- * Invariants: L14 (expiry in bounded batches).
+ * Invariants: L14 (a waiting query delays no other lease).
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -74,7 +74,7 @@ export class QueryQueue<Key> {
   /** Queries whose command or grant is no longer pending, and that must be examined again. */
   #unblocked: ReceivedQuery<Key>[] = [];
 
-  /** The number of queries that wait for a round or for their read index. */
+  /** The number of queries that wait for a round, for `takeReady` or for their read index. */
   get waiting(): number {
     return this.#unconfirmed.length + this.#queue.length - this.#start + this.#deferred.length;
   }
