@@ -49,6 +49,8 @@ export class StreamProgress {
   #revisionMin = 0;
   /** The highest revision after which a watcher of this stream has started. It may be ahead of the store. */
   #startsAfterMax = 0;
+  /** `#startsAfterMax` before the last barrier. If the store is still behind it, that start lies in the future. */
+  #confirmedStartsAfter = 0;
   #awaitsBarrier = false;
   #retryTimer: HostTimer | undefined;
   readonly #periodicTimer: HostTimer;
@@ -90,31 +92,7 @@ export class StreamProgress {
 
   // ── on request ──
 
-  /**
-   * A watcher may have resumed from a member that is ahead of this one, say after revision 100 while this one is at 90.
-   * If it were told 90, Go's client would resume from there next time, and get events twice (W2). So this member first
-   * catches up through a read barrier.
-   */
   onProgressRequest(): void {
-    if (this.#startsAfterMax > this.#api.member.state.revision) void this.#requestAfterBarrier();
-    else this.#request();
-  }
-
-  /** If the barrier fails, the request still gets its response, with the revision that this member has. */
-  async #requestAfterBarrier(): Promise<void> {
-    if (this.#awaitsBarrier) return;
-    this.#awaitsBarrier = true;
-    try {
-      await this.#api.member.barrier(this.#ctx);
-    } catch (error) {
-      // No client gets this error. The conversion only reports it if it is a bug.
-      toRpcError(error, this.#api.onBug);
-    }
-    this.#awaitsBarrier = false;
-    if (!this.#stream.isClosed) this.#request();
-  }
-
-  #request(): void {
     this.#isRequested = true;
     this.#revisionMin = this.#api.member.state.revision;
     if (this.#stream.watchers.lagging.isEmpty && !this.#stream.isBlocked) this.sendIfRequested();
@@ -139,7 +117,31 @@ export class StreamProgress {
       return;
     }
     this.#isRequested = false;
-    this.#stream.send({ watchId: noWatchId });
+    const mayBeBehindWatcher = this.#startsAfterMax > Math.max(hub.revision, this.#confirmedStartsAfter);
+    if (mayBeBehindWatcher) void this.#requestAfterBarrier();
+    else this.#stream.send({ watchId: noWatchId });
+  }
+
+  /**
+   * A watcher may have resumed from a member that is ahead of this one, say after revision 100 while this one is at 90.
+   * If it were told 90, Go's client would resume from there next time, and get events twice (W2). So this member first
+   * catches up through a read barrier. If that fails, the request gets no response, as on etcd.
+   */
+  async #requestAfterBarrier(): Promise<void> {
+    if (this.#awaitsBarrier) return;
+    this.#awaitsBarrier = true;
+    const startsAfter = this.#startsAfterMax;
+    try {
+      await this.#api.member.barrier(this.#ctx);
+    } catch (error) {
+      // No client gets this error. The conversion only reports it if it is a bug.
+      toRpcError(error, this.#api.onBug);
+      return;
+    } finally {
+      this.#awaitsBarrier = false;
+    }
+    this.#confirmedStartsAfter = startsAfter;
+    if (!this.#stream.isClosed) this.onProgressRequest();
   }
 
   // ── periodically ──

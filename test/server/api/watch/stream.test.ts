@@ -286,19 +286,34 @@ test('W2: progress for a watcher that resumed ahead of this member waits until t
   expect(barrier).toHaveBeenCalledOnce();
 });
 
-test.each([undefined, 'noLeader'] as const)(
-  'a future watcher gets requested progress; the barrier fails: %s',
-  async (reason) => {
-    const server = new Server();
-    const client = new FakeClient(server);
-    server.member.failWith = reason;
-    client.create('k', { startRevision: 100 });
-    client.takeResponses();
-    client.requestProgress();
-    await iterations(10);
-    expect(client.takeResponses().map(revisionOf)).toEqual([1]);
-  },
-);
+test.each([
+  [undefined, [1]],
+  ['noLeader', []],
+])('W2: a watcher that starts ahead gets progress only after a barrier; it fails: %s', async (reason, expected) => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  server.member.failWith = reason;
+  client.create('k', { startRevision: 100 });
+  client.takeResponses();
+  client.requestProgress();
+  await iterations(10);
+  expect(client.takeResponses().map(revisionOf)).toEqual(expected);
+});
+
+test('W2: a watcher that resumes further ahead during the barrier for progress needs another', async () => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  vi.spyOn(server.member, 'barrier').mockImplementation(async () => {
+    await iterations(3);
+    for (let count = 0; count < 2; count++) server.put('other');
+  });
+  client.create('k', { startRevision: 4 });
+  client.requestProgress();
+  client.create('k', { startRevision: 6 });
+  client.takeResponses();
+  await iterations(20);
+  expect(client.takeResponses().map(revisionOf)).toEqual([5]);
+});
 
 test('W10: periodic progress is not sent to a watcher that starts after it', async () => {
   const server = new Server(5);
