@@ -165,6 +165,16 @@ test('V18: a start whose response was lost is reported by the instance that goes
     expect([runs, errors]).toEqual([['01 00:02'], [expect.stringMatching(/^failed: the run on host-1 .* was lost/)]]);
   }));
 
+test('V18: a crash is reported by a successor that stores other attempts', () =>
+  scheduled(async ({ start, newHost, wait, errors }) => {
+    const host = newHost();
+    await start({ cron: '1-20 * * * *', attempts: 2 }, () => new Promise(() => host.kill()), host);
+    await wait(100_000);
+    await start({ cron: '1-20 * * * *' });
+    await wait(60_000);
+    expect(errors).toEqual([expect.stringMatching(/^failed: the run on host-1 .* was lost/)]);
+  }));
+
 test('V18: missed times reach onError once, although the response to their record is lost', () =>
   scheduled(async ({ start, skipTo, wait, errors, other }) => {
     const { host } = await start({ ...nightly, catchUp: 0 });

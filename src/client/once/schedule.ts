@@ -82,6 +82,8 @@ export class Schedule implements AsyncDisposable {
   readonly #positions: PositionTracker;
   /** How this instance's runs of this job have ended. */
   readonly #ownRuns: OwnRuns = {};
+  /** The token of the last run that this instance has made. `#ownRuns` may name another's, whose turn it inherits. */
+  #startedToken: bigint | undefined;
   /** Resolves when `#loop` has ended. */
   #done: Promise<void> | undefined;
   /** The cluster's time minus this machine's. */
@@ -281,6 +283,7 @@ export class Schedule implements AsyncDisposable {
     const { context, load } = this.#parts;
     const run = new StartedRun(context, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
+    this.#startedToken = started.held.token;
     this.#ownRuns.last = { token: started.held.token, succeeded: outcome.status === 'fulfilled' };
     if (outcome.status === 'fulfilled') load.failed = undefined;
     else {
@@ -301,7 +304,7 @@ export class Schedule implements AsyncDisposable {
     // A process that has lost its lock but is alive reports that itself, and records the run's duration if it can.
     // So only a lost run without a duration counts as a crash.
     const hasCrashed = last?.result === 'lost' && last.duration === undefined;
-    const isLost = hasCrashed && last.token !== this.#ownRuns.last?.token;
+    const isLost = hasCrashed && last.token !== this.#startedToken;
     if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
     else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
   }
