@@ -48,6 +48,7 @@ export class JobMirror {
   #lastRead: (Observation & { readonly at: Instant }) | undefined;
   /** Whether `observe` may use the copy. Every read sets it when it ends, even if a watch has failed meanwhile. */
   #isValid = false;
+  #resyncs = 0;
   /** The latest puts since the last read began. */
   #puts: { record?: Put; schedule?: Put } = {};
   /** A flag that can be awaited. Aborting the controller sets it, and replacing the controller resets it. */
@@ -65,9 +66,11 @@ export class JobMirror {
     this.#puts = {};
     this.#change = new AbortController();
     this.#isValid = false;
+    const resyncs = this.#resyncs;
     const observation = await read();
     this.#lastRead = { ...observation, at: readClocks(this.#pool.context.clock) };
-    this.#isValid = true;
+    // A resync during the read may stand for puts that are newer than its result.
+    this.#isValid = this.#resyncs === resyncs;
     return observation;
   }
 
@@ -118,8 +121,11 @@ export class JobMirror {
     new Subscription(this.#pool, key, options, {
       onEvent: (event) => {
         if (event.type === 'put') this.#puts[which] = copyPut(event.kv);
-        // Any other event is a resync: the history was compacted, so puts may have been missed.
-        else this.#isValid = false;
+        else {
+          // Any other event is a resync: the history was compacted, so puts may have been missed.
+          this.#resyncs++;
+          this.#isValid = false;
+        }
         this.#change.abort(null);
       },
       onEnd: (how) => {

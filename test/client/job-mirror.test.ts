@@ -1,0 +1,25 @@
+import { expect, test, vi } from 'vitest';
+import { systemClock } from '../../src/client/clock.ts';
+import { JobMirror } from '../../src/client/once/mirror.ts';
+
+const listeners = vi.hoisted(() => []);
+vi.mock('../../src/client/watch/subscription.ts', () => ({
+  Subscription: class {
+    constructor(_pool, _key, _options, listener) {
+      listeners.push(listener);
+    }
+  },
+}));
+
+test('a read that overlaps a resync of the watch is not trusted afterwards', async () => {
+  const mirror = new JobMirror({ context: { clock: systemClock } }, 'job', new AbortController().signal);
+  const observation = { state: { revision: 5n }, nowMs: 0 };
+  mirror.follow();
+  await mirror.refresh(async () => {
+    listeners[0].onEvent({ type: 'resync' });
+    return observation;
+  });
+  expect(mirror.observe()).toBeUndefined();
+  await mirror.refresh(async () => observation);
+  expect(mirror.observe().state).toEqual({ revision: 5n });
+});
