@@ -209,6 +209,7 @@ class WhySources implements Sources<WireReport> {
           watcher.close();
         }
         // Earlier events were compacted, so start from the keys that existed at the compaction revision.
+        tracker.forgetKeys();
         await this.#addExisting(range, compactRevision, tracker);
         startRevision = compactRevision + 1n;
       }

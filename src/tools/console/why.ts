@@ -225,6 +225,7 @@ async function replayHistory(name: string, tracker: HolderTracker): Promise<bigi
     if (last.compact_revision === undefined) return toBigInt(last.header.revision);
     // Earlier events were compacted, so start from the keys that existed at the compaction revision.
     compactRevision = toBigInt(last.compact_revision);
+    tracker.forgetKeys();
     const oldestFirst = { sort_target: 'CREATE', sort_order: 'ASCEND' };
     for (const kv of await readRange({ ...range, ...oldestFirst }, compactRevision)) tracker.addExisting(kv);
   }

@@ -85,6 +85,11 @@ export class HolderTracker {
     this.#pastMax = pastMax;
   }
 
+  /** Call it when events have been lost to a compaction, since they may have deleted any key. Former holders stay. */
+  forgetKeys(): void {
+    for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.clear();
+  }
+
   /** Adds a key that existed when the available history begins, so that its revision of acquisition is unknown. */
   addExisting(kv: KeyEvent['kv']): void {
     this.apply({ type: EventType.PUT, kv }, 0n);

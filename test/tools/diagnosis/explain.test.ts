@@ -386,3 +386,18 @@ test.each([
   expect(present.map(({ key, from }) => `${key.slice(2)}@${from}`).join(' ')).toBe(holders);
   expect(waiting.map(({ key }) => key.slice(2)).join(' ')).toBe(waiters);
 });
+
+test('after a compaction during the replay, only the keys that then existed hold the lock', () => {
+  const tracker = new HolderTracker('q', 3);
+  const kv = (lease) => ({
+    key: Buffer.from(`q/${lease}`),
+    value: new Uint8Array(),
+    lease,
+    createRevision: lease,
+    modRevision: lease,
+  });
+  tracker.addExisting(kv(1n));
+  tracker.forgetKeys();
+  tracker.addExisting(kv(2n));
+  expect(tracker.history).toMatchObject({ present: [{ key: 'q/2' }], waiting: [] });
+});
