@@ -152,8 +152,7 @@ export class MembershipChanges {
     const { authorizer } = machine;
     if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
     const { term } = this.#raft;
-    // This runs in a leader's first turn, so a queue that is left from an earlier term is dropped as a whole.
-    if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
+    this.#queue = this.#queue.filter((request) => request.term === term);
     for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
     const isPermitted = ({ caller }: ChangeRequest): boolean => authorizer.checkRoot(caller) === undefined;
     for (const request of this.#queue.filter((each) => !isPermitted(each))) this.#reject(request, 'permissionDenied');
