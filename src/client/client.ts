@@ -508,8 +508,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
-   * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/`
-   * counts as a candidate, so keep other keys elsewhere.
+   * Returns the election with this name, to campaign in or to observe. etcd's clients take every key under `<name>/`
+   * for a candidate, so keep other keys elsewhere if they take part.
    */
   election(name: KeyLike, options: ElectionOptions = {}): Election {
     return new Election(this.#queueParts, this.#sessions, name, options);
