@@ -120,7 +120,6 @@ function isStateless(input: Input): boolean {
   switch (input.type) {
     case 'tick':
     case 'linkLost':
-    case 'linkOpened':
     case 'persisted':
     case 'backendWritten':
     case 'snapshotSent':

@@ -24,8 +24,6 @@ export type Input =
   | { readonly type: 'message'; readonly message: PeerMessage }
   /** The connection from `member` broke. This is only a hint: an election still requires a pre-vote. */
   | { readonly type: 'linkLost'; readonly member: MemberId }
-  /** A connection to `member` has opened. */
-  | { readonly type: 'linkOpened'; readonly member: MemberId }
   /** Replicates and applies a client's command. `reply` is called exactly once, during a turn. */
   | {
       readonly type: 'propose';

@@ -407,9 +407,6 @@ export class Node {
       case 'linkLost':
         this.raft.reportUnreachable(input.member);
         break;
-      case 'linkOpened':
-        this.raft.reportReachable(input.member);
-        break;
       case 'propose':
         this.#queueCommand(input, nowMs);
         break;

@@ -211,15 +211,6 @@ export function handleFollowerUnreachable(leadership: Leadership, member: Member
 }
 
 /**
- * A follower that has restarted serves nothing until it hears from the leader. The next periodic heartbeat may be a
- * whole interval away, so it gets one as soon as it can be reached.
- */
-export function handleFollowerReachable(raft: RaftState, leadership: Leadership, member: MemberId): void {
-  const progress = leadership.followers.get(member);
-  if (progress !== undefined) sendHeartbeat(raft, leadership, member, progress);
-}
-
-/**
  * Returns the members that need a snapshot, and marks their snapshots as in flight. It omits those that are silent, and
  * the `pausedFollowers`, which have no space for one.
  */

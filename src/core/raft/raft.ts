@@ -59,7 +59,6 @@ import { assertInvariants } from './invariants.ts';
 import {
   broadcastAppend,
   handleAppendReply,
-  handleFollowerReachable,
   handleFollowerUnreachable,
   handleHeartbeatReply,
   maybeCommit,
@@ -219,12 +218,6 @@ export class Raft {
     const state = this.#state;
     if (state.leadership !== undefined) handleFollowerUnreachable(state.leadership, member);
     else if (state.leader === member) handleLeaderUnreachable(state);
-  }
-
-  /** Reports that a connection to `member` has opened. This only saves time. */
-  reportReachable(member: MemberId): void {
-    const state = this.#state;
-    if (state.leadership !== undefined) handleFollowerReachable(state, state.leadership, member);
   }
 
   /**

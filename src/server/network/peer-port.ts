@@ -156,7 +156,6 @@ export async function openPeerPort(
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),
       onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
-      onLinkOpened: (member) => enqueue({ type: 'linkOpened', member }),
       onDnsWarning: (member, text) => log.warn(text, { member }),
       onUnconfirmedBoot: (address, member, text) => log.warn(text, { address, member }),
       onRejected: (rejection) => {

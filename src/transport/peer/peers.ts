@@ -49,8 +49,6 @@ import { fetchPeerStatus } from './status.ts';
 import { defaultTimings, type PeerTimings } from './timings.ts';
 
 export interface PeerEvents extends MessageEvents {
-  /** A connection to this member has opened, so messages to it are no longer dropped. */
-  onLinkOpened?(member: MemberId): void;
   /** Called at most once a minute for the same peer or address and reason. */
   onRejected(rejected: RejectionEvent): void;
   /** A DNS lookup failed or was slow. Called at most once a minute per host. */
@@ -364,10 +362,7 @@ export class Peers implements PeersPort {
   #createLink(endpoints: PeerEndpoints): Link {
     const { member } = endpoints;
     return new Link(endpoints, this.#context, {
-      onOpen: () => {
-        this.#acceptor.resumeConfirmed();
-        this.#options.events.onLinkOpened?.(member);
-      },
+      onOpen: () => this.#acceptor.resumeConfirmed(),
       onRejected: (rejected) => this.#onDialRejected(member, rejected),
       onRoundTrip: (ms) => {
         // A link that is closing may still receive a pong.

@@ -91,7 +91,6 @@ export class FuzzedNode {
       this.node.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id: 1n, timeoutMs: 500, reply: () => {} });
     }
     if (this.#random.chance(0.02)) this.node.enqueue({ type: 'linkLost', member: message.from });
-    if (this.#random.chance(0.02)) this.node.enqueue({ type: 'linkOpened', member: message.from });
     this.#monoMs += this.#random.below(25);
     this.node.turn(this.#monoMs);
   }

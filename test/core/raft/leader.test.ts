@@ -71,17 +71,6 @@ describe('leader', () => {
     expect(member.writes.at(-1)?.entries).toHaveLength(2);
   });
 
-  test('a follower whose connection opens gets a heartbeat before the next tick, and only from a leader', () => {
-    const member = leader();
-    member.turn();
-    member.raft.reportReachable(2n);
-    member.raft.reportReachable(9n);
-    expect(member.turn()).toMatchObject([{ type: 'heartbeat', to: 2n, commit: 2 }]);
-    const follower = new RaftHarness(initialState(3));
-    follower.raft.reportReachable(2n);
-    expect(follower.turn()).toEqual([]);
-  });
-
   test('a lost large entry is resent once, however often the probe is repeated', () => {
     const member = leader();
     propose(member, 2 * appendBytesMax + 1);

@@ -41,14 +41,6 @@ test('100,000 messages each way arrive in order, once', { tags: ['slow'] }, asyn
   expect(b.peers.counters()[0]!.incoming).toMatchObject({ up: true });
 });
 
-test('a message that is sent when a link has opened again arrives', async () => {
-  const { a, b, ab } = await startPair();
-  a.onLinkOpened = (member) => a.sendNumber(member, 7);
-  ab.reset();
-  await until('the message', () => b.messages.length > 0);
-  expect(b.receivedNumbers()).toEqual([7]);
-});
-
 test('messages queued together are sent in one write', async () => {
   const quiet = { timings: { pingMs: 60_000 } };
   const { a, b, ab } = await startPair({ a: quiet, b: quiet });

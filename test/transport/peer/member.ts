@@ -142,7 +142,6 @@ export class TestMember {
   port = 0;
   /** Called synchronously with each message. */
   onMessage: (message: PeerMessage) => void = () => {};
-  onLinkOpened: (member: MemberId) => void = () => {};
 
   constructor(id: MemberId, peers: readonly PeerAddress[], options: MemberOptions = {}) {
     this.id = id;
@@ -161,7 +160,6 @@ export class TestMember {
           this.messages.push(message);
           this.onMessage(message);
         },
-        onLinkOpened: (member) => this.onLinkOpened(member),
         onLinkLost: (member) => void this.lost.push(member),
         onRejected: (rejections) => void this.rejections.push(rejections),
         onDnsWarning: (_, text) => void this.dnsWarnings.push(text),
