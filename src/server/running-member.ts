@@ -169,9 +169,9 @@ export class RunningMember {
       predecessor: this.#lockMarkers,
       lastWriteMs,
       // A copied directory may lack writes. Once the member is ready, it is up to date again.
-      isCopy: () => isCopy && !this.#isReady,
+      isCopy: () => isCopy && !this.#isReady(),
     });
-    const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#isReady);
+    const report = createApplyObserver(metrics, this.#membershipTracker, log, () => this.#isReady());
     const observe = (entry: Entry, commands: readonly AppliedCommand[]): void => {
       report(entry, commands);
       this.#lockMarkers.onApplied(commands, this.#node.machine.lessor);
@@ -431,7 +431,7 @@ export class RunningMember {
   }
 
   /** Despite its name, `isPublished` is set only when the member is ready. */
-  get #isReady(): boolean {
+  #isReady(): boolean {
     return this.#member.isPublished;
   }
 
@@ -467,7 +467,7 @@ export class RunningMember {
    * found at the start were removed by then, another start could grant a lock that is still held.
    */
   #updateLockMarkers(): Promise<void> {
-    const foundLeftMs = this.#isReady ? 0 : this.#lockMarkers.locksLeftMs();
+    const foundLeftMs = this.#isReady() ? 0 : this.#lockMarkers.locksLeftMs();
     return this.#lockMarkers.update(this.#node.machine, Math.max(this.#member.recoveryWait.locksMs, foundLeftMs));
   }
 

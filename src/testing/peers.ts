@@ -58,8 +58,9 @@ export class Peers {
     const { connectionNumber } = pair;
     const { boot } = target;
     this.#network.link(from.host, target.host).transmit(() => {
-      if (pair.isConnected && pair.connectionNumber === connectionNumber)
+      if (pair.isConnected && pair.connectionNumber === connectionNumber) {
         target.enqueue(boot, { type: 'message', message });
+      }
     });
   }
 

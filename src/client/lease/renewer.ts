@@ -110,7 +110,7 @@ export class Renewer {
     return this.#stream.batchCount;
   }
 
-  get #nextBatch(): number {
+  #nextBatch(): number {
     return this.#stream.batchCount + 1;
   }
 
@@ -124,7 +124,7 @@ export class Renewer {
     const { clock } = this.#context;
     // Several listeners can share one lease.
     const existing = this.#findUnlessRegranted(id, confirmation?.sent);
-    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#nextBatch);
+    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#nextBatch());
     lease.listeners.push(listener);
     if (this.#closed) {
       this.#markLost(lease, 'closed');
@@ -184,7 +184,7 @@ export class Renewer {
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
   renew(lease: TrackedLease): void {
     if (lease.removed) return;
-    lease.awaitedBatch = this.#nextBatch;
+    lease.awaitedBatch = this.#nextBatch();
     this.#enqueue(lease);
   }
 
@@ -264,7 +264,7 @@ export class Renewer {
         if (!this.held(lease)) continue;
         // An id has at most one renewal in flight. Setting `awaitedBatch` makes `#onResponse` enqueue the lease again.
         if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
-        else lease.awaitedBatch = this.#nextBatch;
+        else lease.awaitedBatch = this.#nextBatch();
         if (lease.confirmed) this.#setDue(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));
         if (ids.length === capacity) break;
       }

@@ -144,7 +144,7 @@ export class CatchUp {
   /** Call several times per election timeout. */
   update(): void {
     const { isCutOff, lacksSpace, suspendReason } = this.#member;
-    if (isCutOff && !this.#wasCutOff && this.#hasServed) this.#lastServingMs = this.#member.clock.nowMs();
+    if (isCutOff && !this.#wasCutOff && this.#hasServed()) this.#lastServingMs = this.#member.clock.nowMs();
     this.#wasCutOff = isCutOff;
     // The clients of a corrupt member must see that error, and `isolated` lets their requests through to it.
     if (suspendReason === 'corrupt') this.#enter('isolated');
@@ -247,7 +247,7 @@ export class CatchUp {
     );
   }
 
-  get #hasServed(): boolean {
+  #hasServed(): boolean {
     return this.#lastServingMs !== undefined;
   }
 
@@ -258,7 +258,7 @@ export class CatchUp {
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
     this.#phaseSinceMs = this.#member.clock.nowMs();
-    const wasServing = this.#phase === 'current' && this.#hasServed;
+    const wasServing = this.#phase === 'current' && this.#hasServed();
     if (wasServing || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
     this.#phase = phase;
     for (const listener of [...this.#listeners]) listener();

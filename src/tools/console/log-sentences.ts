@@ -88,8 +88,9 @@ export function toSentence(line: Line): Sentence | undefined {
   // A member that stops or starts is followed by an election, by reports about its links, and by its catching up. These
   // get a common origin, so that they are shown as one group.
   const aboutMembers = describeLeader(line) ?? describeProblem(line) ?? describeActivity(line);
-  if (aboutMembers !== undefined)
+  if (aboutMembers !== undefined) {
     return slowMessages.test(line.message) ? aboutMembers : { ...aboutMembers, origin: 'members' };
+  }
   return describeChange(line) ?? describeAudit(line) ?? quote(line);
 }
 

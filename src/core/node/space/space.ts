@@ -121,7 +121,7 @@ export class Space {
     return this.usedBytes + ampleQuotaBytes > this.#quotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false;
   }
 
-  get #isQuotaAlarmRaised(): boolean {
+  #isQuotaAlarmRaised(): boolean {
     return this.#rejectedBytes > 0;
   }
 
@@ -133,7 +133,7 @@ export class Space {
   /** Why commands that grow the state are rejected, apart from an operator's alarm. */
   get alarmCause(): 'shortage' | 'quota' | undefined {
     if (this.#blockingMembers.length > 0) return 'shortage';
-    return this.#isQuotaAlarmRaised ? 'quota' : undefined;
+    return this.#isQuotaAlarmRaised() ? 'quota' : undefined;
   }
 
   /** The members for which a NOSPACE alarm is shown. A full quota is the leader's alarm. */
@@ -211,12 +211,13 @@ export class Space {
     if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
     const fits = this.usedBytes + bytes < this.#quotaBytes;
     if (!fits) this.#onQuotaExceeded(bytes);
-    return fits && !this.#isQuotaAlarmRaised;
+    return fits && !this.#isQuotaAlarmRaised();
   }
 
   #onQuotaExceeded(bytes: number): void {
     this.#rejectionTick = this.#ticks;
-    if (!this.#isQuotaAlarmRaised && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
+    if (!this.#isQuotaAlarmRaised() && this.usedBytes >= alarmRatioMin * this.#quotaBytes)
+      this.#setRejectedBytes(bytes);
   }
 
   #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
@@ -224,7 +225,7 @@ export class Space {
     if (shares === undefined) return 'within';
     // This shortcut saves examining the command if every team has room for it. During the alarm that is necessary all
     // the same, because only a `guaranteed` command passes.
-    if (!this.#isQuotaAlarmRaised && shares.isAmple(bytes)) return 'within';
+    if (!this.#isQuotaAlarmRaised() && shares.isAmple(bytes)) return 'within';
     return shares.judge(command, bytes);
   }
 
@@ -249,7 +250,7 @@ export class Space {
    * alarm, and without the delay they would find none.
    */
   #clearQuotaAlarm(nowMs: ActiveTime): void {
-    const isFreed = this.#raft.role === 'leader' && this.#isQuotaAlarmRaised && this.#isQuotaFreed();
+    const isFreed = this.#raft.role === 'leader' && this.#isQuotaAlarmRaised() && this.#isQuotaFreed();
     this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
   }
