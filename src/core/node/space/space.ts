@@ -216,8 +216,9 @@ export class Space {
 
   #onQuotaExceeded(bytes: number): void {
     this.#rejectionTick = this.#ticks;
-    if (!this.#isQuotaAlarmRaised() && this.usedBytes >= alarmRatioMin * this.#quotaBytes)
+    if (!this.#isQuotaAlarmRaised() && this.usedBytes >= alarmRatioMin * this.#quotaBytes) {
       this.#setRejectedBytes(bytes);
+    }
   }
 
   #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
