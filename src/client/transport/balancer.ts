@@ -19,6 +19,8 @@ import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 /** Bounds of the time for which a failed endpoint is avoided. It doubles with each consecutive failure. */
 const avoidMsMin = 100;
 const avoidMsMax = 5_000;
+/** For how long error messages repeat a member's own reason for a failure. It covers a call's default timeout. */
+const reasonKeptMs = 10_000;
 /** Maximum number of endpoints, including discovered ones. */
 const endpointsMax = 64;
 /** Only failures with these codes can make the client count as disconnected. */
@@ -32,6 +34,11 @@ interface Endpoint {
   avoidedUntilMs: number;
   /** The message of the endpoint's last failure, for `explain`. */
   lastError: string | undefined;
+  /**
+   * The reason that the member itself last gave for a failure, such as a full disk. Such a member also closes its
+   * connections, and the resulting errors replace `lastError` although they say less.
+   */
+  reason?: { readonly text: string; readonly untilMs: number };
 }
 
 export class Balancer {
@@ -96,7 +103,10 @@ export class Balancer {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint === undefined) return;
     endpoint.lastError = error?.message;
-    this.hasReachedCluster ||= error !== undefined && isFromMember(error);
+    if (error !== undefined && isFromMember(error)) {
+      this.hasReachedCluster = true;
+      endpoint.reason = { text: error.message, untilMs: this.#clock.monotonicMs() + reasonKeptMs };
+    }
     if (this.#preferred === endpoint) this.#preferred = undefined;
     const isAlreadyAvoided = endpoint.avoidedUntilMs > this.#clock.monotonicMs();
     if (!isAlreadyAvoided) this.#recordFailure(endpoint, error);
@@ -170,7 +180,12 @@ export class Balancer {
   }
 
   #withLastErrors(message: string): string {
-    return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
+    const nowMs = this.#clock.monotonicMs();
+    const texts = this.#endpoints.flatMap(({ reason, lastError }) => [
+      reason !== undefined && nowMs < reason.untilMs ? reason.text : undefined,
+      lastError,
+    ]);
+    return [message, ...new Set(texts.filter((text) => text !== undefined))].join('; ');
   }
 
   /** Avoids the endpoint. After as many consecutive failures as there are endpoints, the client is disconnected. */
