@@ -86,8 +86,8 @@ export const etcdMutants: readonly Mutant[] = [
       ...promotedLate,
       edit(
         leaderTasks,
-        '    if (term === undefined || term !== this.leaderTerm) return [];\n    const mayExpire',
-        '    if (term === undefined) return [];\n    const mayExpire',
+        '    if (term === undefined || term !== this.leaderTerm) return [];\n    // As in etcd, a CORRUPT',
+        '    if (term === undefined) return [];\n    // As in etcd, a CORRUPT',
       ),
       edit(
         'src/core/node/node.ts',
