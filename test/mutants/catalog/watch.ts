@@ -51,7 +51,11 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'M33e',
     what: 'requested progress is lower than the revision of an earlier created response',
-    edits: [edit(progress, 'if (hub.revision < this.#revisionMin) {', 'if (hub.revision < 0) {')],
+    edits: [
+      edit(progress, 'if (hub.revision < this.#revisionMin) {', 'if (hub.revision < 0) {'),
+      // The barrier for a watcher that starts ahead would otherwise wait for the hub too.
+      edit(progress, 'Math.max(hub.revision, ', 'Math.max(this.#api.member.state.revision, '),
+    ],
     caughtBy: ['W10'],
     searches: ['api'],
   },
