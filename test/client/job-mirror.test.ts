@@ -23,3 +23,15 @@ test('a read that overlaps a resync of the watch is not trusted afterwards', asy
   await mirror.refresh(async () => observation);
   expect(mirror.observe().state).toEqual({ revision: 5n });
 });
+
+test('a watch that fails during a read causes another read', async () => {
+  const stop = new AbortController();
+  const mirror = new JobMirror({ context: { clock: systemClock } }, 'job', stop.signal);
+  mirror.follow();
+  await mirror.refresh(async () => {
+    listeners.at(-1).onEnd('failed');
+    return { state: { revision: 5n }, nowMs: 0 };
+  });
+  stop.abort();
+  expect(mirror.observe()).toBeUndefined();
+});

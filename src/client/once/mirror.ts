@@ -45,10 +45,11 @@ export class JobMirror {
   readonly #pool: WatchStreamPool;
   readonly #name: string;
   readonly #stop: AbortSignal;
-  #lastRead: (Observation & { readonly at: Instant }) | undefined;
-  /** Whether `observe` may use the copy. Every read sets it when it ends, even if a watch has failed meanwhile. */
-  #isValid = false;
-  #resyncs = 0;
+  /** The last read, unless it has been invalidated. */
+  #copy: (Observation & { readonly at: Instant }) | undefined;
+  #invalidations = 0;
+  /** The revision of the last read, after which a new watch starts. */
+  #readRevision = 0n;
   /** The latest puts since the last read began. */
   #puts: { record?: Put; schedule?: Put } = {};
   /** A flag that can be awaited. Aborting the controller sets it, and replacing the controller resets it. */
@@ -65,28 +66,30 @@ export class JobMirror {
   async refresh(read: () => Promise<Observation>): Promise<Observation> {
     this.#puts = {};
     this.#change = new AbortController();
-    this.#isValid = false;
-    const resyncs = this.#resyncs;
+    this.#copy = undefined;
+    const invalidations = this.#invalidations;
     const observation = await read();
-    this.#lastRead = { ...observation, at: readClocks(this.#pool.context.clock) };
-    // A resync during the read may stand for puts that are newer than its result.
-    this.#isValid = this.#resyncs === resyncs;
+    this.#readRevision = observation.state.revision;
+    // The cause of an invalidation during the read, such as a missed put, may be newer than the read's result.
+    if (this.#invalidations === invalidations)
+      this.#copy = { ...observation, at: readClocks(this.#pool.context.clock) };
     return observation;
   }
 
   /** Ends any wait, and makes `observe` ask for a read. */
   invalidate(): void {
-    this.#isValid = false;
+    this.#copy = undefined;
+    this.#invalidations++;
     this.#change.abort(null);
   }
 
   /** Returns the copy, or undefined if the keys must be read. */
   observe(): Observation | undefined {
     if (this.#change.signal.aborted) this.#change = new AbortController();
-    if (this.#lastRead === undefined || !this.#isValid) return undefined;
-    const ageMs = elapsedMs(this.#pool.context.clock, this.#lastRead.at);
-    const state = ageMs < ageMsMax ? this.#withPuts(this.#lastRead.state) : undefined;
-    return state && { state, nowMs: this.#lastRead.nowMs + ageMs };
+    if (this.#copy === undefined) return undefined;
+    const ageMs = elapsedMs(this.#pool.context.clock, this.#copy.at);
+    const state = ageMs < ageMsMax ? this.#withPuts(this.#copy.state) : undefined;
+    return state && { state, nowMs: this.#copy.nowMs + ageMs };
   }
 
   /** Applies the newer puts to a read. Returns undefined if one is not a job's value; the next read reports that. */
@@ -117,15 +120,12 @@ export class JobMirror {
   #follow(which: 'record' | 'schedule', key: string): void {
     const signal = this.#stop;
     if (signal.aborted) return;
-    const options = { from: (this.#lastRead?.state.revision ?? 0n) + 1n, only: 'put', signal } as const;
+    const options = { from: this.#readRevision + 1n, only: 'put', signal } as const;
     new Subscription(this.#pool, key, options, {
       onEvent: (event) => {
-        if (event.type === 'put') this.#puts[which] = copyPut(event.kv);
-        else {
-          // Any other event is a resync: the history was compacted, so puts may have been missed.
-          this.#resyncs++;
-          this.#isValid = false;
-        }
+        // Any other event is a resync: the history was compacted, so puts may have been missed.
+        if (event.type !== 'put') return this.invalidate();
+        this.#puts[which] = copyPut(event.kv);
         this.#change.abort(null);
       },
       onEnd: (how) => {
@@ -147,7 +147,7 @@ export class JobMirror {
     const start = readClocks(clock);
     const end = new AbortController();
     // The age of an unusable copy must not shorten the wait, which may be the backoff after a failed read.
-    const ageMs = this.#lastRead === undefined || !this.#isValid ? 0 : elapsedMs(clock, this.#lastRead.at);
+    const ageMs = this.#copy === undefined ? 0 : elapsedMs(clock, this.#copy.at);
     const totalMs = Math.min(ms, ageMsMax - ageMs);
     const { signal } = end;
     const finish = (): void => end.abort(null);
