@@ -9,6 +9,7 @@ import { escapeControls } from './escape.ts';
 import { formatIdentity } from './identity.ts';
 import {
   earlierRunsMax,
+  isCronTime,
   type JobRecord,
   type JobRun,
   type MissedTimes,
@@ -40,36 +41,41 @@ export function toJobInfo(
 ): JobInfo {
   const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
   const isRemoved = record !== undefined && wasLastRunByCron(record) && scheduled === undefined;
-  const times = startedTimes(record);
+  const times = record === undefined ? [] : startedTimes(record);
   const failed = findFailure(times, runs);
   return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, latestMs: times[0]?.startMs, failed };
 }
 
-/** `period` has the latest time of either `every` or `cron`. Only `every` sets its `calledMs`. */
 function wasLastRunByCron({ period, lastRun }: JobRecord): boolean {
-  return period !== undefined && period.calledMs === undefined && period.startMs === Date.parse(lastRun.occurrence);
+  return period !== undefined && isCronTime(period) && period.startMs === Date.parse(lastRun.occurrence);
 }
 
 interface StartedTime {
   readonly startMs: number;
-  readonly succeeded: boolean;
+  /** `running` only during its first attempt. During a later one, it has already failed or succeeded. */
+  readonly state: 'running' | 'succeeded' | 'failed';
 }
 
-/**
- * Latest first. A time may be listed twice, by its name and as the period, and a success then comes first. A name that
- * is no time gets 0, so that no run counts as a backfill before it.
- */
-function startedTimes(record: JobRecord | undefined): readonly StartedTime[] {
-  const { period, named = [] } = record ?? {};
-  return [
-    ...named.map(({ occurrence, succeeded }) => ({ startMs: parseTimeMs(occurrence) ?? 0, succeeded })),
-    ...(period === undefined ? [] : [period]),
-  ].sort((a, b) => b.startMs - a.startMs || Number(b.succeeded) - Number(a.succeeded));
+/** Latest first. A time can be recorded both by its name and as the period, and has succeeded if either says so. */
+function startedTimes({ lastRun, period, named }: JobRecord): readonly StartedTime[] {
+  const entries = named.flatMap(({ occurrence, succeeded }) => {
+    const startMs = parseTimeMs(occurrence);
+    return startMs === undefined ? [] : [{ startMs, succeeded }];
+  });
+  if (period !== undefined) entries.push(period);
+  const succeededMs = new Set(entries.filter(({ succeeded }) => succeeded).map(({ startMs }) => startMs));
+  const isFirstAttemptRunning = lastRun.result === 'running' && lastRun.attempt === 1;
+  const runningMs = isFirstAttemptRunning ? parseTimeMs(lastRun.occurrence) : undefined;
+  const stateOf = (startMs: number): StartedTime['state'] => {
+    if (startMs === runningMs) return 'running';
+    return succeededMs.has(startMs) ? 'succeeded' : 'failed';
+  };
+  return entries.map(({ startMs }) => ({ startMs, state: stateOf(startMs) })).sort((a, b) => b.startMs - a.startMs);
 }
 
 /**
  * Returns the occurrence to report as failed. The last run that has ended decides, unless it was a backfill and the
- * latest time is still undone:
+ * latest time has failed:
  *
  * | Runs, in the order in which they were made | Reported |
  * |--------------------------------------------|----------|
@@ -78,22 +84,20 @@ function startedTimes(record: JobRecord | undefined): readonly StartedTime[] {
  * | Tuesday fails, Monday's backfill succeeds  | Tuesday  |
  */
 function findFailure(times: readonly StartedTime[], runs: readonly JobRun[]): string | undefined {
-  const ended = runs.find(({ result }) => result !== 'running');
-  if (ended === undefined) return undefined;
-  const undoneMs = latestTimeIfFailed(times, runs[0]);
-  const endedForMs = parseTimeMs(ended.occurrence);
-  if (undoneMs !== undefined && endedForMs !== undefined && endedForMs < undoneMs) {
-    return new Date(undoneMs).toISOString();
-  }
-  return ended.result === 'succeeded' ? undefined : ended.occurrence;
+  const run = lastEndedRun(runs);
+  if (run === undefined) return undefined;
+  const latest = times.find(({ state }) => state !== 'running');
+  if (latest?.state === 'failed' && isBackfill(run, latest)) return new Date(latest.startMs).toISOString();
+  return run.result === 'succeeded' ? undefined : run.occurrence;
 }
 
-/** A time whose first attempt is in progress is passed over. It is recorded as not succeeded, but has not failed. */
-function latestTimeIfFailed(times: readonly StartedTime[], lastRun: JobRun | undefined): number | undefined {
-  const isFirstAttemptRunning = lastRun?.result === 'running' && lastRun.attempt === 1;
-  const runningMs = isFirstAttemptRunning ? parseTimeMs(lastRun.occurrence) : undefined;
-  const latest = times.find(({ startMs }) => startMs !== runningMs);
-  return latest?.succeeded === false ? latest.startMs : undefined;
+function lastEndedRun(runs: readonly JobRun[]): JobRun | undefined {
+  return runs.find(({ result }) => result !== 'running');
+}
+
+function isBackfill({ occurrence }: JobRun, latest: StartedTime): boolean {
+  const timeMs = parseTimeMs(occurrence);
+  return timeMs !== undefined && timeMs < latest.startMs;
 }
 
 /**
@@ -109,6 +113,8 @@ export const jobStatuses: readonly JobStatus[] = ['ok', 'paused', 'overdue', 'mi
 export const overdueMs = 60_000;
 /** A job without a schedule may never run again, so its failure counts only this long. */
 const failureMsMax = 86_400_000;
+/** A record holds the last run and the earlier ones. */
+const runsMax = 1 + earlierRunsMax;
 
 export function activePause(pauses: readonly Pause[], nowMs: number): Pause | undefined {
   const last = pauses.at(-1);
@@ -127,9 +133,12 @@ export function jobStatus(
   if (activePause(pauses, nowMs) !== undefined) return 'paused';
   if (schedule !== undefined && nowMs > schedule.nextMs + overdueMs) return 'overdue';
   if (schedule?.missed !== undefined && latestMs < schedule.missed.toMs) return 'missed';
-  const last = runs.find(({ result }) => result !== 'running');
-  if (last === undefined || failed === undefined || isRemoved) return 'ok';
-  return schedule !== undefined || nowMs < last.startedAt + (last.duration ?? 0) + failureMsMax ? 'failed' : 'ok';
+  if (failed === undefined || isRemoved) return 'ok';
+  return schedule !== undefined || hasEndedRecently(lastEndedRun(runs), nowMs) ? 'failed' : 'ok';
+}
+
+function hasEndedRecently(run: JobRun | undefined, nowMs: number): boolean {
+  return run !== undefined && nowMs < run.startedAt + (run.duration ?? 0) + failureMsMax;
 }
 
 /** Whether the run is listed as later than the missed times: it is for a later time, or a backfill made after them. */
@@ -149,7 +158,8 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
   const missed = schedule?.missed;
   if (missed === undefined) return runs;
   const laterCount = runs.filter((run) => isAfterMissed(run, missed)).length;
-  return laterCount > earlierRunsMax ? runs : [...runs.slice(0, laterCount), missed, ...runs.slice(laterCount)];
+  const isFullOfLaterRuns = laterCount >= runsMax;
+  return isFullOfLaterRuns ? runs : [...runs.slice(0, laterCount), missed, ...runs.slice(laterCount)];
 }
 
 /**

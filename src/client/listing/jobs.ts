@@ -84,6 +84,11 @@ export interface PeriodRecord extends StartedOccurrence {
   readonly succeededMs?: number | undefined;
 }
 
+/** Whether the period is a time of a cron expression, and not an interval of `every`. */
+export function isCronTime(period: PeriodRecord): boolean {
+  return period.calledMs === undefined;
+}
+
 /** The times of a job: those of an expression, or the multiples of a period. */
 export type Timetable = { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
 
