@@ -198,7 +198,7 @@ export function describeRefusal(error: unknown): string {
     /^etcdserver: no leader$/,
     'the cluster has no leader; try again once it has',
   );
-  // The library's advice to use `force` (`forceAdvice` in client/once/control.ts) here means an option of the dialog.
+  // The library's advice to use `force` (`forceAdvice` in client/once/requested-time.ts) means a dialog option here.
   const text = capitalize(withLocalOccurrence(cause)).replace(/use force$/, 'select the option above');
   const isInDoubt = error instanceof LeaseError && error.code === 'unavailable' && error.mayHaveApplied;
   return `${text}.${isInDoubt ? ' It is not known whether the action has taken effect.' : ''}`;

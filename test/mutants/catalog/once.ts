@@ -8,7 +8,7 @@ const record = 'src/client/once/record.ts';
 const history = 'src/client/once/history.ts';
 const plan = 'src/client/once/plan.ts';
 const turns = 'src/client/once/turns.ts';
-const control = 'src/client/once/control.ts';
+const requestedRun = 'src/client/once/requested-run.ts';
 const occurrences = 'src/client/once/occurrences.ts';
 const schedule = 'src/client/once/schedule.ts';
 const standing = 'src/client/once/standing.ts';
@@ -234,7 +234,7 @@ export const onceMutants: readonly Mutant[] = [
     'J38',
     "an operator's run that has failed counts as a success",
     ['F17'],
-    edit(control, "run?.result === 'succeeded') return run;", 'Boolean(run)) return run;'),
+    edit(requestedRun, "run?.result === 'succeeded') return run;", 'Boolean(run)) return run;'),
   ),
   operationMutant(
     'J39',
