@@ -16,9 +16,9 @@ export interface OnceSettings extends Omit<LockOptions, 'timeout'> {
    */
   readonly retry?: boolean | undefined;
   /**
-   * Maximum wait for another run of the job, or through an outage. By default one period, or an hour for a named
-   * occurrence, and with `retry` for as long as its occurrence is running; but at most a minute if the client has never
-   * reached the cluster. With 0, the call does not wait.
+   * Maximum wait for another run of the job, or through an outage. With 0, the call does not wait. The default is one
+   * period, or an hour for a named occurrence. It is cut to a minute while the client has never reached the cluster.
+   * With `retry`, the default starts again whenever the call finds its own occurrence running.
    */
   readonly timeout?: Duration | undefined;
 }
@@ -36,13 +36,8 @@ export type OnceOptions = OnceSettings &
       }
     | {
         /**
-         * A period of up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. A scheduler
-         * that fires at the end of its period, such as at minute 59, keeps its period if it is a few minutes late,
-         * except that a late host can repeat its very first firing.
-         *
-         * On etcd, a lease measures the time since the last run. A clock that is behind is corrected by whole periods,
-         * with a warning; it can miss one period after a change of leader. A clock that is ahead causes one extra run,
-         * and the occurrences stay ahead until you delete the record.
+         * A period of up to an hour. Periods are counted from 1970, so `'1h'` means each hour of the clock. For
+         * schedulers that are late and clocks that are wrong, see "Clocks of jobs" in docs/reference/lock-details.md.
          */
         readonly every: string;
         readonly cron?: undefined;
@@ -51,9 +46,10 @@ export type OnceOptions = OnceSettings &
       }
     | {
         /**
-         * Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. A
-         * time in ISO 8601 with an offset is the same occurrence in any spelling, and as a scheduled time. For a job
-         * that also runs by `cron` or `every`, it must not lie in the future, and runs even during a pause.
+         * Names what is to run once, such as a local date, in up to 100 characters. It is remembered for 400 days. An
+         * ISO 8601 time with an offset names the same occurrence however it is spelled, and the same one as a scheduled
+         * time at that instant. If the job also runs by `cron` or `every`, such a time must not lie in the future, and
+         * it runs even during a pause.
          */
         readonly occurrence: string;
         readonly cron?: undefined;
