@@ -30,13 +30,13 @@ export interface CallKind {
   /** How long the call waits for another run, or through an outage, unless the caller gives a timeout. */
   readonly defaultTimeoutMs: number;
   read(): Promise<CallState>;
-  /** Called if the call skips its occurrence because that has been started, or may have been. */
-  afterSkip?(state: CallState, reason: OccurrenceState): Promise<void>;
-  /** Throws `invalid_argument` if the occurrence must not run. */
-  checkOccurrence?(state: CallState): void;
+  /** With `cron`, stops the cluster from expecting a time that is skipped because it was or may have been started. */
+  advanceSchedule?(state: CallState, reason: OccurrenceState): Promise<void>;
+  /** With `occurrence`, throws `invalid_argument` if that names a future time of a job that has regular times. */
+  rejectFutureBackfill?(state: CallState): void;
   /** Whether an operator's pause prevents the run. */
   isPaused(state: CallState): boolean;
   startRequest(state: CallState): StartRequest;
-  /** Runs beside the job, once `record` has been stored. Never rejects. */
-  afterStart?(record: JobRecord): Promise<void> | undefined;
+  /** With `every` on etcd, revokes the leases that timed earlier runs than that of `record`. Never rejects. */
+  revokeOldLeases?(record: JobRecord): Promise<void> | undefined;
 }

@@ -56,7 +56,7 @@ export class CronCall implements CallKind {
    * A backfill may have started this call's time, or a recovery may have left it `unknown`. The stored schedule then
    * still expects the time, and the job would become overdue. So the schedule is advanced although nothing runs.
    */
-  async afterSkip(state: CallState, reason: OccurrenceState): Promise<void> {
+  async advanceSchedule(state: CallState, reason: OccurrenceState): Promise<void> {
     const { scheduled, occurrence } = state;
     if (reason === 'superseded' || scheduled === undefined || !hasExpression(scheduled, this.#cron)) return;
     if (scheduled.nextMs > (occurrence.startMs as number)) return;
@@ -71,8 +71,9 @@ export class CronCall implements CallKind {
   }
 
   startRequest(state: CallState): StartRequest {
-    const value = this.#advancedSchedule(state, false);
-    return { state, occurrence: state.occurrence, offsetMs: this.#offsetMs, cron: this.#cron, value };
+    const scheduleValue = this.#advancedSchedule(state, false);
+    const timing = { type: 'cron', cron: this.#cron } as const;
+    return { state, occurrence: state.occurrence, offsetMs: this.#offsetMs, timing, scheduleValue };
   }
 
   /**

@@ -46,11 +46,16 @@ export class EveryCall implements CallKind {
   }
 
   startRequest(state: CallState): StartRequest {
-    const time = this.#measured?.time as JobTime;
-    return { state, occurrence: state.occurrence, offsetMs: time.clusterOffsetMs, time };
+    const jobTime = this.#measured?.time as JobTime;
+    return {
+      state,
+      occurrence: state.occurrence,
+      offsetMs: jobTime.clusterOffsetMs,
+      timing: { type: 'every', jobTime },
+    };
   }
 
-  afterStart({ period }: JobRecord): Promise<void> | undefined {
+  revokeOldLeases({ period }: JobRecord): Promise<void> | undefined {
     return this.#measured?.time.revokeLeases?.((lease) => lease !== period?.lease);
   }
 }

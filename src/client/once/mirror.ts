@@ -5,15 +5,10 @@
  *
  * The instance repeats two steps. It gets the state from `observe`, or from `refresh` if the copy is unusable, and then
  * waits with `untilChange`. The first step resets the flag `#change`, any later change sets it, and the wait ends as
- * soon as it is set. So a change between the two steps is not missed. These events count as a change:
- *
- * | Event                                   | The next `observe` returns              |
- * |-----------------------------------------|-----------------------------------------|
- * | A watch shows a put.                    | The copy with that put                  |
- * | A watch has missed events, or it fails. | Nothing, so the instance reads the keys |
- * | The instance calls `invalidate`.        | Nothing, so the instance reads the keys |
+ * soon as it is set. So a change between the two steps is not missed. A *change* is a put that a watch shows, or the
+ * invalidation of the copy.
  */
-import { onAbort } from '../abort.ts';
+import { withAnySignal } from '../abort.ts';
 import { elapsedMs, type Instant, readClocks, sleep } from '../clock.ts';
 import type { KeyValue } from '../kv/results.ts';
 import { decodeJobRecord, decodeScheduleValue, jobLockName, jobRecordKey, jobScheduleKey } from '../listing/jobs.ts';
@@ -71,8 +66,9 @@ export class JobMirror {
     const observation = await read();
     this.#readRevision = observation.state.revision;
     // The cause of an invalidation during the read, such as a missed put, may be newer than the read's result.
-    if (this.#invalidations === invalidations)
+    if (this.#invalidations === invalidations) {
       this.#copy = { ...observation, at: readClocks(this.#pool.context.clock) };
+    }
     return observation;
   }
 
@@ -137,32 +133,19 @@ export class JobMirror {
     });
   }
 
-  /**
-   * Resolves at the next change, after `ms`, or when the copy gets too old.
-   *
-   * With `task`, it resolves when the task does instead. Those three events then abort the task's signal.
-   */
-  async untilChange(ms: number, task?: (signal: AbortSignal) => Promise<void>): Promise<void> {
-    const { clock } = this.#pool.context;
-    const start = readClocks(clock);
-    const end = new AbortController();
-    // The age of an unusable copy must not shorten the wait, which may be the backoff after a failed read.
-    const ageMs = this.#copy === undefined ? 0 : elapsedMs(clock, this.#copy.at);
-    const totalMs = Math.min(ms, ageMsMax - ageMs);
-    const { signal } = end;
-    const finish = (): void => end.abort(null);
-    const unsubscribes = [this.#stop, this.#change.signal].map((each) => onAbort(each, finish));
-    const sleepUntilEnd = async (): Promise<void> => {
-      for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
-        await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
-      }
-    };
+  /** Resolves at the next change, after `ms`, or when the copy gets too old. */
+  untilChange(ms: number): Promise<void> {
+    return withAnySignal([this.#stop, this.#change.signal], (signal) => this.#sleep(ms, signal));
+  }
+
+  /** Calls `wait` with a signal that aborts when `untilChange(ms)` would resolve, and returns its result. */
+  async whileUnchanged<T>(ms: number, wait: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const timeUp = new AbortController();
+    void this.#sleep(ms, timeUp.signal).then(() => timeUp.abort(null));
     try {
-      await (task === undefined
-        ? sleepUntilEnd()
-        : Promise.all([sleepUntilEnd().finally(finish), task(signal).finally(finish)]));
+      return await withAnySignal([this.#stop, this.#change.signal, timeUp.signal], wait);
     } finally {
-      for (const unsubscribe of unsubscribes) unsubscribe();
+      timeUp.abort(null);
     }
   }
 
@@ -170,22 +153,34 @@ export class JobMirror {
    * Waits until the job's lock may be free. A run normally ends with a put of the record, which is a change. A holder
    * that crashes writes nothing, so this also watches for the deletion of its lock's key.
    */
-  async untilUnlocked({ state, nowMs }: Observation): Promise<void> {
+  async untilUnlocked(observation: Observation): Promise<void> {
+    await this.whileUnchanged(readIntervalMs, (signal) => this.#untilLockKeyDeleted(observation, signal));
+    // Without a change, the copy still shows the lock as held. Only a read can tell whether it is.
+    if (!this.#change.signal.aborted) this.invalidate();
+  }
+
+  async #untilLockKeyDeleted({ state, nowMs }: Observation, signal: AbortSignal): Promise<void> {
     const { clock } = this.#pool.context;
     // The copy may show a run that crashed long ago. Delaying the watch would then make this instance miss its turn
     // for the next run (turns.ts), so it is delayed only for a run that has just started.
     const run = state.record?.lastRun;
     const isNewRun = run?.result === 'running' && nowMs < run.startedAt + lockWatchDelayMs;
-    const change = this.#change.signal;
-    await this.untilChange(readIntervalMs, async (signal) => {
-      if (isNewRun) await sleep(clock, lockWatchDelayMs, signal);
-      if (signal.aborted) return;
-      const options = { from: state.revision + 1n, only: 'delete', signal } as const;
-      await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);
-      await watch.batch().catch(() => sleep(clock, lockWatchBackoffMs, signal));
-    });
-    // No put has ended the wait, so the copy still shows the lock as held. Only a read can tell.
-    if (!change.aborted) this.invalidate();
+    if (isNewRun) await sleep(clock, lockWatchDelayMs, signal);
+    if (signal.aborted) return;
+    const options = { from: state.revision + 1n, only: 'delete', signal } as const;
+    await using watch = new Watch(this.#pool, { prefix: `${jobLockName(this.#name)}/` }, options);
+    await watch.batch().catch(() => sleep(clock, lockWatchBackoffMs, signal));
+  }
+
+  /** Resolves after `ms`, when the copy gets too old, or when the signal aborts. */
+  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#pool.context;
+    const start = readClocks(clock);
+    const ageMs = this.#copy === undefined ? 0 : elapsedMs(clock, this.#copy.at);
+    const totalMs = Math.min(ms, ageMsMax - ageMs);
+    for (let leftMs = totalMs; leftMs > 0 && !signal.aborted; leftMs = totalMs - elapsedMs(clock, start)) {
+      await sleep(clock, Math.min(leftMs, sleepMsMax), signal);
+    }
   }
 }
 

@@ -37,7 +37,7 @@ export class NamedCall implements CallKind {
    * A backfill with a mistyped date could record a future time as run, and the job would skip that time when it comes.
    * So a backfill must name a past time, within the tolerance for clocks.
    */
-  checkOccurrence(state: CallState): void {
+  rejectFutureBackfill(state: CallState): void {
     const { clocksMs, scheduled } = state;
     const nowMs = Math.floor(clusterTimeMs(clocksMs, this.#call.parts.context.clock.wallMs()));
     if (!this.#isBackfill(state, nowMs)) return;
@@ -54,7 +54,7 @@ export class NamedCall implements CallKind {
   }
 
   startRequest(state: CallState): StartRequest {
-    return { state, occurrence: state.occurrence, offsetMs: 0 };
+    return { state, occurrence: state.occurrence, offsetMs: 0, timing: { type: 'named' } };
   }
 
   /** Whether the call names a time, and the job runs by `cron` or `every` at `atMs`. */

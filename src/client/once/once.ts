@@ -11,7 +11,7 @@
  * 1. Read the job's keys (../listing/jobs.ts), whose record shows which occurrences have been started.
  * 2. Skip if this occurrence is one of them, or if an operator has paused the job.
  * 3. Take the job's lock, and record the start on condition that the keys are unchanged (start.ts). If the lock is not
- *    free or the keys have changed, sleep and go back to step 1, until the timeout.
+ *    free or the keys have changed, sleep and go back to step 1, until the timeout (wait-budget.ts).
  * 4. Run the job, record its result and release the lock (run.ts).
  *
  * Invariants: F11 (an occurrence runs once), V16 (no period is skipped), F12 (runs do not overlap).
@@ -38,11 +38,12 @@ import { RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
 import { type OnceParts, Starter } from './start.ts';
+import { WaitBudget } from './wait-budget.ts';
 
-/** The longest default wait of a client that has never reached the cluster, and whose endpoints may be wrong. */
-const unreachedMsMax = 60_000;
-/** The longest that a call takes to record its start, on a healthy cluster. */
-const startMsMax = 2_000;
+/** An attempt that has failed with an error that may pass. */
+interface Outage {
+  readonly error: LeaseError;
+}
 
 /** One call of `client.once`. */
 export class OnceCall {
@@ -52,8 +53,7 @@ export class OnceCall {
   readonly #starter: Starter;
   readonly #called: Instant;
   readonly #kind: CallKind;
-  /** The default timeout counts from here: the call, or the last time that its occurrence was seen running. */
-  #waitStart: Instant;
+  readonly #budget: WaitBudget;
 
   constructor(parts: OnceParts, request: OnceRequest) {
     this.#parts = parts;
@@ -61,7 +61,6 @@ export class OnceCall {
     this.#store = new RecordStore(parts.context, request.name);
     this.#starter = new Starter(parts, request, this.#store);
     this.#called = readClocks(parts.context.clock);
-    this.#waitStart = this.#called;
     this.#kind = createKind(request.kind, {
       parts,
       subject: request.subject,
@@ -70,6 +69,7 @@ export class OnceCall {
       called: this.#called,
       settings: () => this.#settings(),
     });
+    this.#budget = new WaitBudget(parts.context, this.#called, request.timeoutMs, this.#kind.defaultTimeoutMs);
   }
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
@@ -78,7 +78,7 @@ export class OnceCall {
       if (channels.jobSkip.hasSubscribers) channels.jobSkip.publish({ name: this.#request.name, ...outcome });
       return outcome;
     }
-    const cleanup = this.#kind.afterStart?.(outcome.record);
+    const cleanup = this.#kind.revokeOldLeases?.(outcome.record);
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, outcome);
     // The schedules of a client that is running jobs let other instances go first (turns.ts).
     this.#parts.load.count++;
@@ -93,32 +93,25 @@ export class OnceCall {
   /** Repeats `#attempt`, also through outages, until it has a final result or the timeout has passed. */
   async #startOrSkip(): Promise<Started | Skipped> {
     const { context } = this.#parts;
-    const { options, subject, timeoutMs } = this.#request;
-    let lastSkip: Skipped | undefined;
+    const signals = [this.#request.options.signal, context.closed];
+    let previous: Skipped | Outage | undefined;
     for (let polls = 0; ; polls++) {
-      try {
-        const outcome = await this.#attempt();
-        if (!isSkipped(outcome)) return outcome;
-        if (outcome.reason === 'running') this.#waitStart = readClocks(context.clock);
+      const outcome = await this.#attempt().catch((error) => this.#toOutage(error));
+      if (isStarted(outcome)) return outcome;
+      if (isSkipped(outcome)) {
+        if (outcome.reason === 'running') this.#budget.onOccurrenceRunning();
         if (!this.#shouldWait(outcome)) return outcome;
         this.#rejectOwnWait();
-        lastSkip = outcome;
-      } catch (error) {
-        if (!(error instanceof LeaseError)) throw error;
-        const isOver = this.#remainingMs() <= 0;
-        // The timeout has cut this attempt short. That is no outage, so the result of the previous attempt stands.
-        if (isOver && error.retryable && lastSkip !== undefined) return lastSkip;
-        // The job has not run, even if the request that failed may have been applied.
-        if (isOver || !error.retryable) throw this.#store.explain(subject, withFlags(error, { mayHaveApplied: false }));
-        lastSkip = undefined;
-        recordRetry(context, subject, error);
-        if (polls === 0 && timeoutMs === undefined && !context.calls.hasReachedCluster) {
-          warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
-        }
+      } else if (this.#budget.isOver()) {
+        // If the previous attempt reached the cluster, this one was only cut short by the timeout.
+        if (previous !== undefined && isSkipped(previous)) return previous;
+        throw this.#notRunError(outcome.error);
+      } else {
+        this.#reportOutage(outcome, polls);
       }
-      const pollMs = pollDelayMs(context.clock, polls);
-      const sleepMs = timeoutMs === 0 ? pollMs : Math.min(pollMs, this.#remainingMs());
-      await withAnySignal([options.signal, context.closed], (either) => sleep(context.clock, sleepMs, either));
+      previous = outcome;
+      const sleepMs = this.#budget.limitSleepMs(pollDelayMs(context.clock, polls));
+      await withAnySignal(signals, (either) => sleep(context.clock, sleepMs, either));
     }
   }
 
@@ -131,10 +124,10 @@ export class OnceCall {
     const status = this.#starter.isOwnStart(state) ? 'new' : stateOf(state.occurrence, state);
     const repeats = this.#request.options.retry === true && (status === 'failed' || status === 'unknown');
     if (status !== 'new' && !repeats) {
-      await kind.afterSkip?.(state, status);
+      await kind.advanceSchedule?.(state, status);
       return this.#skip(status, state);
     }
-    kind.checkOccurrence?.(state);
+    kind.rejectFutureBackfill?.(state);
     if (kind.isPaused(state)) return this.#skip('paused', state);
     if (state.isLocked) return this.#skip('busy', state);
     const started = await this.#starter.start(kind.startRequest(state), () => this.#settings());
@@ -143,14 +136,14 @@ export class OnceCall {
 
   /** A call waits for the job's lock. With `retry`, it also waits for a run of its own occurrence, which may fail. */
   #shouldWait({ reason, lastRun }: Skipped): boolean {
-    const { options, timeoutMs } = this.#request;
+    const { options } = this.#request;
     const mayChange = reason === 'busy' || (reason === 'running' && options.retry === true);
     if (!mayChange) return false;
-    if (this.#remainingMs() > 0) return true;
+    if (!this.#budget.isOver()) return true;
     // If the lock is held and no run is recorded, another call may be about to record the start of this occurrence.
-    // The result `busy` would hide that the occurrence runs. So even a call with a timeout of 0 waits briefly.
+    // The result `busy` would hide that the occurrence runs.
     const mayBeStarting = reason === 'busy' && lastRun?.result !== 'running';
-    return timeoutMs === 0 && mayBeStarting && elapsedMs(this.#parts.context.clock, this.#called) < startMsMax;
+    return mayBeStarting && this.#budget.allowsWaitForStart();
   }
 
   /**
@@ -166,24 +159,29 @@ export class OnceCall {
     }
   }
 
-  /** The time left of the caller's timeout, or else of the default one. With a timeout of 0, there never is any. */
-  #remainingMs(): number {
-    const { clock, calls } = this.#parts.context;
-    const { timeoutMs } = this.#request;
-    if (timeoutMs !== undefined) return timeoutMs - elapsedMs(clock, this.#called);
-    const fullMs = this.#kind.defaultTimeoutMs;
-    return (calls.hasReachedCluster ? fullMs : Math.min(fullMs, unreachedMsMax)) - elapsedMs(clock, this.#waitStart);
+  /** Throws the error unless another attempt may succeed. */
+  #toOutage(error: unknown): Outage {
+    if (!(error instanceof LeaseError)) throw error;
+    if (!error.retryable) throw this.#notRunError(error);
+    return { error };
   }
 
-  /**
-   * Returns the settings for one request. The caller's timeout also bounds each request. The default timeout does not,
-   * because it is one period, which may be too short for a request. Nor does 0, which only forbids waiting.
-   */
+  /** The job has not run, even if the request that failed may have been applied. */
+  #notRunError(error: LeaseError): LeaseError {
+    return this.#store.explain(this.#request.subject, withFlags(error, { mayHaveApplied: false }));
+  }
+
+  #reportOutage({ error }: Outage, polls: number): void {
+    const { subject } = this.#request;
+    recordRetry(this.#parts.context, subject, error);
+    if (polls === 0 && this.#budget.isCutForUnreachedCluster()) {
+      warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
+    }
+  }
+
+  /** Returns the settings for one request. */
   #settings(): CallSettings {
-    const { options, timeoutMs = 0 } = this.#request;
-    const remainingMs = Math.max(1, this.#remainingMs());
-    const isBound = timeoutMs > 0 && remainingMs < this.#parts.context.timeoutMs;
-    return { signal: options.signal, timeout: isBound ? remainingMs : undefined };
+    return { signal: this.#request.options.signal, timeout: this.#budget.requestTimeoutMs() };
   }
 
   #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: CallState): Skipped {
@@ -210,6 +208,10 @@ function createKind(kind: OnceKind, call: Call): CallKind {
   return kind.type === 'cron' ? new CronCall(call, kind.cron) : new NamedCall(call, kind.name);
 }
 
-function isSkipped(outcome: Started | Skipped): outcome is Skipped {
+function isStarted(outcome: Started | Skipped | Outage): outcome is Started {
+  return 'held' in outcome;
+}
+
+function isSkipped(outcome: Started | Skipped | Outage): outcome is Skipped {
   return 'ran' in outcome;
 }

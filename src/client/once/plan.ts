@@ -57,6 +57,18 @@ export function planNext(position: Position, rules: Rules): Plan {
   );
 }
 
+/**
+ * Returns what a new instance stores first: the expression that applies, with the instance's `attempts`. Returns
+ * undefined if the key has both. While an earlier expression applies, it stays; `planIdle` replaces it later.
+ */
+export function planRegistration(position: Position, { attempts, catchUpMs }: Rules): ScheduleValue | undefined {
+  const { state, cron, afterMs } = position;
+  if (!hasExpression(state.scheduled, cron)) {
+    return withAttempts(withPosition(state, cron, afterMs, { catchUpMs }), attempts);
+  }
+  return state.scheduled?.attempts === attempts ? undefined : withAttempts(state, attempts);
+}
+
 /** The run that an operator waits for. */
 function planRequest({ state, nowMs }: Position): RunPlan | undefined {
   if (state.request === undefined || nowMs >= state.request.untilMs) return undefined;

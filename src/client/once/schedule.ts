@@ -31,17 +31,17 @@ import { isTransient, recordRetry } from '../refusals.ts';
 import { type Duration, durationMs } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { readWithTime } from './cluster-time.ts';
-import { hasExpression, withAttempts, withPosition } from './due.ts';
+import { hasExpression } from './due.ts';
 import { isRunOf } from './history.ts';
 import { JobMirror } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleRequest } from './options.ts';
-import { planNext, type RunPlan, type Work } from './plan.ts';
+import { planNext, planRegistration, type RunPlan, type Work } from './plan.ts';
 import { type Position, PositionTracker } from './position.ts';
 import { clockPrecisionMs, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
 import { ScheduleReporter } from './schedule-reporter.ts';
-import { type OwnRuns, standingOf } from './standing.ts';
+import { OwnRuns, standingOf } from './standing.ts';
 import { type OnceParts, Starter } from './start.ts';
 import { Turn } from './turns.ts';
 
@@ -63,8 +63,8 @@ const stuckMs = 60_000;
 /** A job whose position lies further in the future was timed by a wrong clock. position.ts uses the same bound. */
 const aheadMsMax = overdueMs;
 
-/** `unneeded`: a read has shown that the copy was late. `lostRace`: another instance was quicker to write. */
-type WorkResult = 'done' | 'unneeded' | 'lostRace';
+/** `outdated`: the plan has ceased to hold before the work began. `lostRace`: another instance was quicker to write. */
+type WorkResult = 'done' | 'outdated' | 'lostRace';
 
 /** A job that runs at the times of a cron expression, until it is closed. Created by `client.schedule`. */
 export class Schedule implements AsyncDisposable {
@@ -80,10 +80,7 @@ export class Schedule implements AsyncDisposable {
   readonly #mirror: JobMirror;
   /** Remembers how far the job has got, in case its keys are deleted or restored from a backup. */
   readonly #positions: PositionTracker;
-  /** How this instance's runs of this job have ended. */
-  readonly #ownRuns: OwnRuns = {};
-  /** The token of the last run that this instance has made. `#ownRuns` may name another's, whose turn it inherits. */
-  #startedToken: bigint | undefined;
+  readonly #ownRuns = new OwnRuns();
   /** Resolves when `#loop` has ended. */
   #done: Promise<void> | undefined;
   /** The cluster's time minus this machine's. */
@@ -144,22 +141,19 @@ export class Schedule implements AsyncDisposable {
     return this.close();
   }
 
-  /**
-   * Stores the expression that applies and this instance's `attempts`, unless the cluster has them. If an earlier
-   * expression still applies, `cron` is that one, so it stays, and a later step stores this instance's own.
-   */
+  /** Makes sure that the cluster has the schedule. */
   async #register(signal: AbortSignal): Promise<void> {
-    const { catchUpMs, attempts } = this.#request;
     for (;;) {
-      const { state, cron, afterMs } = await this.#read(signal);
-      const isStored = hasExpression(state.scheduled, cron);
-      if (isStored && state.scheduled?.attempts === attempts) return;
-      const value = withAttempts(isStored ? state : withPosition(state, cron, afterMs, { catchUpMs }), attempts);
+      const position = await this.#read(signal);
+      const value = planRegistration(position, this.#request);
+      if (value === undefined) return;
+      const { state, cron } = position;
       if (await this.#store.writeSchedule(value, state, { signal })) {
-        if (!isStored) this.#positions.markStored();
-        // The instance that made the last run has the first turn. The one that stores the schedule takes that role, so
-        // that an instance that runs alone does not wait for others.
-        this.#ownRuns.last = { token: state.record?.lastRun.token, succeeded: true };
+        const isNewExpression = !hasExpression(state.scheduled, cron);
+        if (isNewExpression) this.#positions.markStored();
+        // The first turn belongs to the instance that made the last run, which this one may have replaced in a deploy.
+        // An instance that runs alone would then wait for others in vain.
+        this.#ownRuns.inheritFirstTurn(state.record);
         return this.#mirror.invalidate();
       }
     }
@@ -200,17 +194,18 @@ export class Schedule implements AsyncDisposable {
       [this.#waiting, this.#setbacks] = [undefined, 0];
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
+    const result = await this.#workInTurn(plan, position);
+    // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
+    if (result === 'lostRace') await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
+  }
+
+  /** Waits for this instance's turn and does the work, unless the keys change or the plan expires first. */
+  async #workInTurn(plan: Work, position: Position): Promise<WorkResult> {
     const turn = this.#turnFor(plan, position);
     const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
-    let hasLostRace = false;
-    const work = async (): Promise<void> => {
-      hasLostRace = (await this.#work(idOf(plan))) === 'lostRace';
-    };
-    // `signal` aborts when the keys change or the plan expires, and `take` then stops waiting for the turn. Once the
-    // turn has come, `take` ignores the signal. So a run goes on although it changes the keys, and is awaited here.
-    await this.#mirror.untilChange(validMs, (signal) => turn.take(signal, work));
-    // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
-    if (hasLostRace) await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
+    using taken = await this.#mirror.whileUnchanged(validMs, (signal) => turn.take(signal));
+    if (taken === undefined) return 'outdated';
+    return await this.#work(idOf(plan));
   }
 
   /** Any change of the keys begins a new step. The wait for the same work then continues, instead of starting again. */
@@ -232,7 +227,7 @@ export class Schedule implements AsyncDisposable {
     const { signal } = this.#stop;
     const position = await this.#read(signal);
     const plan = planNext(position, this.#request);
-    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return 'unneeded';
+    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return 'outdated';
     this.#reportLosses(plan, position);
     const isDone =
       plan.type === 'run'
@@ -277,18 +272,19 @@ export class Schedule implements AsyncDisposable {
 
   /** Starts and runs the job, and notes the result for later turns. Resolves to false if it could not start. */
   async #run({ occurrence, attempt, value }: RunPlan, { state, cron }: Position): Promise<boolean> {
-    const request = { state, occurrence, attempt, cron, value, offsetMs: this.#offsetMs };
+    const timing = { type: 'cron', cron } as const;
+    const request = { state, occurrence, attempt, timing, scheduleValue: value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
     if (started === undefined) return false;
     const { context, load } = this.#parts;
     const run = new StartedRun(context, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
-    this.#startedToken = started.held.token;
-    this.#ownRuns.last = { token: started.held.token, succeeded: outcome.status === 'fulfilled' };
-    if (outcome.status === 'fulfilled') load.failed = undefined;
-    else {
+    if (outcome.status === 'fulfilled') {
+      load.failed = undefined;
+      this.#ownRuns.onSucceeded(started.held.token);
+    } else {
       load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: context.clock.monotonicMs() };
-      this.#ownRuns.failed = occurrence.name;
+      this.#ownRuns.onFailed(started.held.token, occurrence);
       this.#reporter.report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
     }
     return true;
@@ -304,13 +300,13 @@ export class Schedule implements AsyncDisposable {
     // A process that has lost its lock but is alive reports that itself, and records the run's duration if it can.
     // So only a lost run without a duration counts as a crash.
     const hasCrashed = last?.result === 'lost' && last.duration === undefined;
-    const isLost = hasCrashed && last.token !== this.#startedToken;
+    const isLost = hasCrashed && !this.#ownRuns.isLast(last);
     if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
     else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
   }
 }
 
-/** Identifies a piece of work across reads. */
+/** Identifies a piece of work across reads. Consecutive stores count as one, so they need only one turn. */
 function idOf(plan: Work): string {
   return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
 }

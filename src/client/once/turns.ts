@@ -66,18 +66,17 @@ export class Turn {
     this.#failuresFromMs = clock.monotonicMs() - failureIntervals * intervalMs;
   }
 
-  /** Runs `action` in this instance's turn, and counts it as load. Does nothing if `signal` aborts first. */
-  async take(signal: AbortSignal, action: () => Promise<void>): Promise<void> {
+  /**
+   * Waits for this instance's turn, which then counts as load until the result is disposed of. Resolves to undefined if
+   * `signal` aborts first.
+   */
+  async take(signal: AbortSignal): Promise<Disposable | undefined> {
     for (let msMin = 0; !signal.aborted && this.#remainingMs() > 0; msMin = recheckMsMin) {
       await sleep(this.#clock, Math.max(msMin, this.#remainingMs()), signal);
     }
-    if (signal.aborted) return;
+    if (signal.aborted) return undefined;
     this.#load.count++;
-    try {
-      await action();
-    } finally {
-      this.#load.count--;
-    }
+    return { [Symbol.dispose]: () => void this.#load.count-- };
   }
 
   /** An instance that fails at once would always be the least busy, so its failed runs still count as load. */
