@@ -13,10 +13,6 @@ export interface RepeatPolicy {
   readonly intervalMs?: number;
   /** The failures before the loop. If there are any, it begins with a pause. */
   readonly failures?: number;
-  /** For work that should never end: an attempt that fails after running this long counts as the first failure. */
-  readonly stableMs?: number;
-  /** Receives the number of consecutive failures after each, unless the signal has aborted. */
-  readonly onFailure?: (failures: number) => void;
 }
 
 /** Repeats `attempt`, and returns the result that ends the loop, or undefined after the signal. Catches no error. */
@@ -25,16 +21,14 @@ export async function repeatInBackground<T extends object | 'done' = never>(
   policy: RepeatPolicy,
   attempt: () => Promise<Attempt<T>>,
 ): Promise<T | undefined> {
-  const { signal, backoffMs, intervalMs = 0, stableMs = Number.POSITIVE_INFINITY } = policy;
+  const { signal, backoffMs, intervalMs = 0 } = policy;
   for (let failures = policy.failures ?? 0; ;) {
     const pauseMs = failures === 0 ? intervalMs : backoffMs(clock, failures - 1);
     if (pauseMs > 0) await sleep(clock, pauseMs, signal);
     if (signal.aborted) return undefined;
-    const startMs = clock.monotonicMs();
     const result = await attempt();
     if (result === 'succeeded') failures = 0;
-    else if (result === 'failed') failures = clock.monotonicMs() - startMs >= stableMs ? 1 : failures + 1;
+    else if (result === 'failed') failures++;
     else return result;
-    if (failures > 0 && !signal.aborted) policy.onFailure?.(failures);
   }
 }

@@ -1,22 +1,16 @@
 /** Tests the pauses of background work and of polls, on a clock without jitter. */
 import { expect, test } from 'vitest';
 import { backoffMs, pollDelayMs } from '../../src/client/backoff.ts';
-import { sleep } from '../../src/client/clock.ts';
 import { type Attempt, type RepeatPolicy, repeatInBackground } from '../../src/client/repeat.ts';
 import { FakeClock } from './fake-members.ts';
 
-type Step = Attempt<'done'> | { readonly failsAfterMs: number };
-
 /** Returns when each attempt began. */
-async function startTimes(policy: Partial<RepeatPolicy>, steps: Step[]): Promise<number[]> {
+async function startTimes(policy: Partial<RepeatPolicy>, steps: Attempt<'done'>[]): Promise<number[]> {
   const clock = new FakeClock();
   const times: number[] = [];
   const result = repeatInBackground(clock, { signal: new AbortController().signal, backoffMs, ...policy }, async () => {
     times.push(clock.monotonicMs());
-    const step = steps.shift() ?? 'done';
-    if (typeof step === 'string') return step;
-    await sleep(clock, step.failsAfterMs);
-    return 'failed';
+    return steps.shift() ?? 'done';
   });
   await clock.advance(60_000);
   expect(await result).toBe('done');
@@ -31,9 +25,8 @@ test('the interval precedes each attempt that follows no failure', async () => {
   expect(await startTimes({ intervalMs: 5_000 }, ['failed', 'succeeded'])).toEqual([5_000, 5_100, 10_100]);
 });
 
-test('earlier failures count, until an attempt lasts long enough', async () => {
-  const steps = [{ failsAfterMs: 999 }, { failsAfterMs: 1_000 }];
-  expect(await startTimes({ failures: 2, stableMs: 1_000 }, steps)).toEqual([200, 1_599, 2_699]);
+test('earlier failures count', async () => {
+  expect(await startTimes({ failures: 2 }, ['failed'])).toEqual([200, 600]);
 });
 
 test('the signal ends a pause, and no attempt follows', async () => {

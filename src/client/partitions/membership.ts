@@ -7,14 +7,10 @@
  *     key of A (the oldest)   its state, and the plan { A: [0, 1], B: [2, 3] }
  *     key of B                its state: whether it is new, and which partitions fail in it
  *
- * A `Member` is such a key, decoded. It is a member of the group, and has nothing to do with the cluster's members.
- *
  * A watch can miss changes without failing. So the instance also reads the keys every `checkIntervalMs`, and opens a
  * new view if that check finds a difference.
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
-import { withAnySignal } from '../abort.ts';
-import { sleep } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
@@ -28,14 +24,15 @@ import { retryOutages } from '../retry-outages.ts';
 import { wireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
+import { ChangeFlag } from './change-flag.ts';
 import type { Health } from './health.ts';
 import { instanceId, instanceKey, instancePrefix } from './layout.ts';
-import { findUnanswered, type Member, type Newcomers } from './newcomers.ts';
+import { findUnanswered, type InstanceKey, type Newcomers } from './newcomers.ts';
 import type { PartitionsRequest } from './options.ts';
-import { decodePlan, type Plan, type Planner } from './plan.ts';
+import { decodePlan, type NextPlan, type Plan, type Planner } from './plan.ts';
 
 /** The state that an instance keeps when it loses its lease and joins again. */
-export interface Instance {
+export interface InstanceParts {
   readonly context: ClientContext;
   readonly watchPool: WatchStreamPool;
   readonly request: PartitionsRequest;
@@ -48,20 +45,29 @@ export interface Instance {
   plan: Plan;
 }
 
-/** `failures` maps each partition that any instance reports as failing to its number of consecutive failures. */
+/**
+ * Called when the plan may have changed. `failures` has the consecutive failures of each partition that any instance
+ * reports as failing. Only a partition that has just joined the share needs them, so no other change causes a call.
+ */
 export type ShareListener = (partitions: readonly number[], failures: ReadonlyMap<number, number>) => void;
 
+/** The keys of all instances, oldest first, and the two that matter to this instance. They may be the same. */
+interface Group {
+  readonly keys: readonly InstanceKey[];
+  readonly oldest: InstanceKey;
+  readonly own: InstanceKey;
+}
+
 export class Membership {
-  readonly #instance: Instance;
+  readonly #instance: InstanceParts;
   readonly #session: Session;
   readonly #signal: AbortSignal;
   readonly #onShare: ShareListener;
-  /** The decoded keys of the instances. */
-  readonly #members = new WeakMap<KeyValue, Member>();
+  readonly #decoded = new WeakMap<KeyValue, InstanceKey>();
   /** The mod revision of the oldest instance's key when the plan was last taken from it. */
-  #adoptedRevision = 0n;
-  /** The mod revision of this instance's key that the last `#write` was to replace. */
-  #replacedRevision = 0n;
+  #planRevision = 0n;
+  /** This instance's key as it was before the last write. */
+  #overwritten: InstanceKey | undefined;
   /**
    * The state to store in the key. If it followed `health` at once, every failure would cause a write. So it is updated
    * only at each check, and when the instance stops being new.
@@ -69,7 +75,7 @@ export class Membership {
   #state: InstanceState;
 
   /** The instance's key must have been put under the session. */
-  constructor(instance: Instance, session: Session, signal: AbortSignal, onShare: ShareListener) {
+  constructor(instance: InstanceParts, session: Session, signal: AbortSignal, onShare: ShareListener) {
     this.#instance = instance;
     this.#session = session;
     this.#signal = signal;
@@ -93,97 +99,86 @@ export class Membership {
     }
   }
 
-  /**
-   * Calls `#update`, and sleeps until the first of these events. Returns if a check finds the view stale.
-   *
-   * - The view changes or fails.
-   * - The planner's wait ends (`rebalanceAtMs`).
-   * - The instance stops being new (`newUntilMs`), which its key must show.
-   * - The next check is due (`checkAtMs`).
-   */
+  /** Acts on the view after each change, and at each deadline. Returns if a check finds the view stale. */
   async #followUntilStale(view: View): Promise<void> {
     const { context, health } = this.#instance;
     const { clock } = context;
-    let wakeUp = new AbortController();
-    const wakeUpAtChanges = async (): Promise<void> => {
-      for await (const _ of view.changes()) wakeUp.abort(null);
-    };
-    wakeUpAtChanges().catch(() => wakeUp.abort(null));
+    const changes = new ChangeFlag(view);
     let checkAtMs = clock.monotonicMs() + checkIntervalMs;
     for (;;) {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
-      // A change during the update must not be missed. It aborts this new controller, and `sleep` then returns at once.
-      wakeUp = new AbortController();
-      const rebalanceAtMs = await this.#update(view);
+      changes.reset();
+      const group = this.#groupIn(view);
+      if (group.oldest.modRevision !== this.#planRevision) this.#adoptPlan(group);
+      health.observe(group.keys.filter((key) => key !== group.own));
+      const nextPlan = this.#prepareNextPlan(group);
+      await this.#updateOwnKey(group, nextPlan);
+
       const newUntilMs = this.#state.isNew ? health.newUntilMs : Number.POSITIVE_INFINITY;
-      const delayMs = Math.ceil(Math.min(rebalanceAtMs, newUntilMs, checkAtMs) - clock.monotonicMs());
-      await withAnySignal([this.#signal, wakeUp.signal], (either) => sleep(clock, delayMs, either));
+      await changes.wait(clock, Math.min(nextPlan.dueMs, newUntilMs, checkAtMs), this.#signal);
 
       const nowMs = clock.monotonicMs();
-      const isCheckDue = nowMs >= checkAtMs;
-      const isNoLongerNew = this.#state.isNew && nowMs >= health.newUntilMs;
-      if (isCheckDue || isNoLongerNew) this.#state = health.state();
-      if (!isCheckDue) continue;
-      if (!(await this.#retry(() => this.#isCurrent(view)))) return;
-      checkAtMs = clock.monotonicMs() + checkIntervalMs;
+      if (nowMs >= Math.min(newUntilMs, checkAtMs)) this.#state = health.state();
+      if (nowMs >= checkAtMs) {
+        if (!(await this.#retry(() => this.#isCurrent(view)))) return;
+        checkAtMs = clock.monotonicMs() + checkIntervalMs;
+      }
     }
   }
 
-  /**
-   * Adopts the stored plan, and brings the instance's own key up to date. After a join or a departure, the planner
-   * may wait before it rebalances. Returns the monotonic time at which that wait ends, or infinity if there is none.
-   */
-  async #update(view: View): Promise<number> {
-    const keys = view.entries().toSorted((a, b) => Number(a.createRevision - b.createRevision));
-    const members = keys.map((kv) => this.#members.getOrInsertComputed(kv, () => this.#decode(kv)));
+  /** Throws `lease_lost` if the view lacks this instance's key. */
+  #groupIn(view: View): Group {
+    const keys = view.entries().map((kv) => this.#decoded.getOrInsertComputed(kv, () => this.#decode(kv)));
+    keys.sort((a, b) => Number(a.createRevision - b.createRevision));
     const ownId = instanceId(this.#session.id);
-    const ownIndex = members.findIndex(({ id }) => id === ownId);
-    const [oldest, own] = [keys[0], keys[ownIndex]];
+    const [oldest, own] = [keys[0], keys.find(({ id }) => id === ownId)];
     if (oldest === undefined || own === undefined) {
       throw new LeaseError('lease_lost', "the instance's key was deleted, or its lease has ended");
     }
-    if (oldest.modRevision !== this.#adoptedRevision) this.#adoptPlan(oldest, members, ownId);
-    this.#instance.health.observe(members.toSpliced(ownIndex, 1));
-    const { derive: deriveNextPlan, dueMs: rebalanceAtMs } = this.#informPlanner(members);
-    // The view does not show the last write yet. Another write would compare the same old revision, and fail.
-    if (own.modRevision === this.#replacedRevision) return rebalanceAtMs;
-    const value = encodeInstance(this.#state, own === oldest ? deriveNextPlan() : undefined);
-    // An instance that joins may be the restart of one that has crashed, and whose key remains. So the few that joined
-    // just before it show that they are alive, by writing their keys even unchanged (newcomers.ts).
-    const mustAnswer = findUnanswered(members).some(({ id }) => id === ownId);
-    if (mustAnswer || Buffer.compare(value, own.bytes) !== 0) await this.#write(value, own);
-    return rebalanceAtMs;
+    return { keys, oldest, own };
+  }
+
+  #decode({ keyText, bytes, createRevision, modRevision }: KeyValue): InstanceKey {
+    const { request } = this.#instance;
+    const id = keyText.slice(instancePrefix(request).length);
+    return { ...decodeInstance(bytes, request.count), id, createRevision, modRevision, bytes };
   }
 
   /** An instance that has just become the oldest has no plan in its key yet. The last plan then stays in force. */
-  #adoptPlan(oldest: KeyValue, members: readonly Member[], ownId: string): void {
+  #adoptPlan({ keys, oldest, own }: Group): void {
     const instance = this.#instance;
-    this.#adoptedRevision = oldest.modRevision;
+    this.#planRevision = oldest.modRevision;
     instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
-    this.#onShare(instance.plan.get(ownId) ?? [], latestFailures(members));
+    this.#onShare(instance.plan.get(own.id) ?? [], latestFailures(keys));
   }
 
   /**
-   * `newcomers` and `planner` remember when each instance came or left. Every instance keeps them informed, so that it
-   * can take over the planning. Only the oldest needs the next plan, so the result has a function that derives it.
-   * While the planner waits, that plan replaces departed instances and moves failing partitions, but balances nothing.
+   * `newcomers` and `planner` remember when each instance came or left. So every instance prepares the next plan, to be
+   * ready to take over, although only the oldest derives it.
    */
-  #informPlanner(members: readonly Member[]): ReturnType<Planner['next']> {
+  #prepareNextPlan({ keys }: Group): NextPlan {
     const { context, newcomers, planner, plan } = this.#instance;
     const nowMs = context.clock.monotonicMs();
-    const eligible = newcomers.selectCandidates(members, plan, nowMs);
-    return planner.next(plan, eligible, nowMs);
+    return planner.next(plan, newcomers.selectCandidates(keys, plan, nowMs), nowMs);
   }
 
-  #decode({ keyText, bytes, createRevision, modRevision }: KeyValue): Member {
-    const { request } = this.#instance;
-    const id = keyText.slice(instancePrefix(request).length);
-    return { ...decodeInstance(bytes, request.count), id, createRevision, modRevision };
+  /** Writes the instance's state to its key, with the plan if it is the oldest, unless the key has them already. */
+  async #updateOwnKey({ keys, oldest, own }: Group, nextPlan: NextPlan): Promise<void> {
+    // Until the view shows the last write, another would compare the same old revision, and fail.
+    const showsLastWrite = own.modRevision !== this.#overwritten?.modRevision;
+    if (!showsLastWrite) return;
+    const value = encodeInstance(this.#state, own === oldest ? nextPlan.derive() : undefined);
+    // An instance that joins may be the restart of one that has crashed, and whose key remains. So the few that joined
+    // just before it show that they are alive, by writing their keys even unchanged (newcomers.ts).
+    const mustAnswer = findUnanswered(keys).includes(own);
+    if (!mustAnswer && Buffer.compare(value, own.bytes) === 0) return;
+    await this.#write(value, own);
+    this.#overwritten = own;
   }
 
   /** Has no effect if the key has changed since it was seen. In both cases, the view reports a change. */
-  async #write(value: Uint8Array, { modRevision }: KeyValue): Promise<void> {
+  async #write(value: Uint8Array, { modRevision }: InstanceKey): Promise<void> {
     const { context, request } = this.#instance;
     const key = instanceKey(request, context.namespace, this.#session.id);
     const txn = {
@@ -191,7 +186,6 @@ export class Membership {
       success: [{ requestPut: { key, value, ignoreLease: true } }],
     };
     await this.#retry(() => context.calls.call('txn', txn, { kind: 'repeatable' }, { signal: this.#signal }));
-    this.#replacedRevision = modRevision;
   }
 
   /**

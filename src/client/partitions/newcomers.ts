@@ -8,11 +8,12 @@
 import type { InstanceState } from '../listing/partition-keys.ts';
 import type { Plan } from './plan.ts';
 
-/** An instance's key. Lists of them are sorted oldest first. */
-export interface Member extends InstanceState {
+/** An instance's key, decoded. Lists of them are sorted oldest first. */
+export interface InstanceKey extends InstanceState {
   readonly id: string;
   readonly createRevision: bigint;
   readonly modRevision: bigint;
+  readonly bytes: Uint8Array;
 }
 
 /** Only the youngest instances answer, so that a join costs the same in a large group. The last restart is one. */
@@ -31,28 +32,28 @@ export class Newcomers {
   }
 
   /** Returns those that may be given partitions. Every instance calls this after each change, to be ready to plan. */
-  selectCandidates(members: readonly Member[], plan: Plan, nowMs: number): readonly Member[] {
-    const present = new Set(members.map(({ id }) => id));
+  selectCandidates(keys: readonly InstanceKey[], plan: Plan, nowMs: number): readonly InstanceKey[] {
+    const present = new Set(keys.map(({ id }) => id));
     for (const [id, { seenMs }] of this.#known) {
       // In a slow loop, no dead predecessor is left to miss its answer. A key that went sooner than this was closed.
       if (!present.has(id) && nowMs - seenMs >= 0.8 * this.#ttlMs) this.#cautiousUntilMs = nowMs + cautionMs;
     }
-    const mayAccept = nowMs >= this.#cautiousUntilMs && findUnanswered(members).length === 0;
+    const mayAccept = nowMs >= this.#cautiousUntilMs && findUnanswered(keys).length === 0;
     const known = this.#known;
     this.#known = new Map();
-    for (const { id } of members.filter(({ isNew }) => isNew)) {
+    for (const { id } of keys.filter(({ isNew }) => isNew)) {
       const { seenMs = nowMs, isAccepted = false } = known.get(id) ?? {};
       this.#known.set(id, { seenMs, isAccepted: isAccepted || mayAccept || plan.has(id) });
     }
     // Only the oldest instance writes the plan, which shows that it is alive. So it is accepted even if it is new.
-    return members.filter(({ id }, index) => index === 0 || this.#known.get(id)?.isAccepted !== false);
+    return keys.filter(({ id }, index) => index === 0 || this.#known.get(id)?.isAccepted !== false);
   }
 }
 
 /** The instances that have yet to answer the last join. Those of release 0.6.0 have no host, and never answer. */
-export function findUnanswered(members: readonly Member[]): readonly Member[] {
-  const index = members.findLastIndex(({ isNew }) => isNew);
-  const joined = members[index]?.createRevision ?? 0n;
-  const asked = members.slice(1, Math.max(1, index)).filter(({ host }) => host !== undefined);
+export function findUnanswered(keys: readonly InstanceKey[]): readonly InstanceKey[] {
+  const index = keys.findLastIndex(({ isNew }) => isNew);
+  const joined = keys[index]?.createRevision ?? 0n;
+  const asked = keys.slice(1, Math.max(1, index)).filter(({ host }) => host !== undefined);
   return asked.slice(-answersMax).filter(({ modRevision }) => modRevision < joined);
 }

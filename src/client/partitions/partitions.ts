@@ -23,7 +23,7 @@ import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { describe, Health } from './health.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
-import { type Instance, Membership, type ShareListener } from './membership.ts';
+import { type InstanceParts, Membership, type ShareListener } from './membership.ts';
 import { Newcomers } from './newcomers.ts';
 import type { PartitionCallback, PartitionsRequest } from './options.ts';
 import { Planner } from './plan.ts';
@@ -38,7 +38,7 @@ export interface PartitionsParts extends LeaseParts {
 export class Partitions implements AsyncDisposable {
   readonly #parts: PartitionsParts;
   readonly #request: PartitionsRequest;
-  readonly #instance: Instance;
+  readonly #instance: InstanceParts;
   readonly #workers: Workers;
   readonly #closed = new AbortController();
   /** What `close` waits for: `#run`, and each `#leave` whose callbacks have not ended. None rejects. */

@@ -14,6 +14,13 @@ export interface Candidate extends Pick<InstanceState, 'isAvoided' | 'failures'>
   readonly id: string;
 }
 
+export interface NextPlan {
+  /** After a join or a departure, the shares are not balanced before this monotonic time. Otherwise it is infinite. */
+  readonly dueMs: number;
+  /** Before `dueMs`, the plan only replaces departed instances and moves failing partitions. */
+  derive(): Plan;
+}
+
 type Shares = Map<string, number[]>;
 type Failures = InstanceState['failures'];
 
@@ -29,11 +36,10 @@ export class Planner {
   }
 
   /**
-   * Returns when the delay ends, and a function that derives the next plan. The candidates are listed oldest first.
-   * Every instance calls this after each change, so that the delay does not start again when another one takes over
-   * the planning.
+   * The candidates are listed oldest first. Every instance calls this after each change, so that the delay does not
+   * start again when another one takes over the planning.
    */
-  next(last: Plan, candidates: readonly Candidate[], nowMs: number): { readonly dueMs: number; derive(): Plan } {
+  next(last: Plan, candidates: readonly Candidate[], nowMs: number): NextPlan {
     const present = new Set(candidates.map(({ id }) => id));
     const sinceMs = (id: string): number => this.#mismatchedSinceMs.get(id) ?? nowMs;
     const departed = [...last.keys()].filter((id) => !present.has(id)).sort((a, b) => sinceMs(a) - sinceMs(b));

@@ -7,6 +7,7 @@ const membership = 'src/client/partitions/membership.ts';
 const newcomers = 'src/client/partitions/newcomers.ts';
 const partitions = 'src/client/partitions/partitions.ts';
 const plan = 'src/client/partitions/plan.ts';
+const worker = 'src/client/partitions/worker.ts';
 const workers = 'src/client/partitions/workers.ts';
 
 function mutant(id: string, what: string, caughtBy: readonly string[], ...edits: Mutant['edits']): Mutant {
@@ -19,16 +20,16 @@ export const partitionMutants: readonly Mutant[] = [
     "a partition's lock is released when its signal aborts, and not when its callback has ended",
     ['F15'],
     edit(
-      workers,
-      'const { signal } = held;',
-      'const { signal } = held;\n    onAbort(signal, () => void held[Symbol.asyncDispose]());',
+      worker,
+      'const callbackSignal = held.signal;',
+      'const callbackSignal = held.signal;\n    onAbort(callbackSignal, () => void held[Symbol.asyncDispose]());',
     ),
   ),
   mutant(
     'PT2',
     'the plan is trusted, and the locks of partitions are shared',
     ['F15'],
-    edit(workers, "kind: 'lock'", "kind: 'read lock'"),
+    edit(worker, "kind: 'lock'", "kind: 'read lock'"),
   ),
   mutant(
     'PT3',
@@ -52,7 +53,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT7',
     'a callback that has failed is not started again',
     ['V19'],
-    edit(workers, "return 'failed';", "return 'done';"),
+    edit(worker, 'if (this.#stopSignal.aborted) return;', 'if (Boolean(true)) return;'),
   ),
   mutant(
     'PT8',
@@ -99,7 +100,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT14',
     'a new instance gets a share although an instance before it has not answered',
     ['V20'],
-    edit(newcomers, ' && findUnanswered(members).length === 0', ''),
+    edit(newcomers, ' && findUnanswered(keys).length === 0', ''),
   ),
   mutant(
     'PT15',
