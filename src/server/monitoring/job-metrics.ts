@@ -42,17 +42,17 @@ interface Pass {
 }
 
 /**
- * The most *work* in one scrape. Reading a short key is one unit of work, hence the name.
+ * The most *work* in one scrape. Reading a short key is one unit of work.
  *
  *     Any key             1, and 1 more for each `keyBytesPerWork` of its length
  *     A job's key adds    `jobKeyWork`, and that again for each `valueBytesPerJobKeyWork` of the values read for it
  *     A partition's adds  what `PartitionMetrics.visit` returns for reading its value
  */
-export const keysPerScrapeMax = 100_000;
+export const workPerScrapeMax = 100_000;
 const keyBytesPerWork = 256;
 const jobKeyWork = 20;
 const valueBytesPerJobKeyWork = 2_048;
-/** The keys that are read at once, and so the usual work between two yields. */
+/** The keys that are read at once. */
 const keysPerStep = 256;
 /** Scrapes that come sooner after another do no work. */
 export const scanIntervalMsMin = 5_000;
@@ -80,8 +80,8 @@ export class JobMetrics {
     ),
   ];
   readonly #deps: JobMetricsDeps;
-  /** Where the current pass continues. */
-  #from: Uint8Array = zero;
+  /** The current pass continues after this key. */
+  #lastKey: Uint8Array = emptyBytes;
   #currentPass = newPass();
   #completePass: Pass | undefined;
   /** The earliest time of the next scan. It is infinite during a scan, so that no second one starts. */
@@ -101,7 +101,7 @@ export class JobMetrics {
         this.#scanAtMs = monotonicMs() + scanIntervalMsMin;
       }
     }
-    const help = `Jobs by status: ${jobStatuses.join(', ')}. A scrape looks at up to ${keysPerScrapeMax} keys, and the counts change after all.`;
+    const help = `Jobs by status: ${jobStatuses.join(', ')}. A scrape looks at up to ${workPerScrapeMax} keys, and the counts change once all keys have been read.`;
     const values = Object.entries(this.#completePass?.counts ?? {}).map(([status, value]) => ({
       labels: { status },
       value,
@@ -109,43 +109,40 @@ export class JobMetrics {
     return { name: this.name, help, type: 'gauge', values };
   }
 
-  /**
-   * Continues the pass until it is complete, or has done the work of one scrape. Ordinary keys are cheap, so this
-   * yields and checks the limit once per read. It also does so after a costly key, which is a partition's or a job's.
-   * It stops only when a key is fully handled, because the next scrape continues after `#from`.
-   */
+  /** Continues the pass until it is complete, or has done the work of one scrape. */
   *#scan(): Generator<void, void, undefined> {
     const nowMs = clusterTimeMs(this.#deps.clocksMs(), Date.now());
-    for (let work = 0; work < keysPerScrapeMax;) {
+    let work = 0;
+    for (;;) {
       yield;
-      const keys = this.#read(this.#from, zero, keysPerStep);
+      const keys = this.#read(Buffer.concat([this.#lastKey, zero]), zero, keysPerStep);
       for (const { key } of keys) {
-        work += 1 + Math.floor(key.length / keyBytesPerWork);
-        this.#from = key;
-        const partitionWork = this.#partitions.visit(key);
-        work += partitionWork;
-        // Any other key may still be a job's, and so must go on to the code below.
-        const hasReadPartition = partitionWork > 0;
-        if (hasReadPartition && work >= keysPerScrapeMax) break;
-        if (partitionWork > keysPerStep) yield;
-        // One character for each byte, so that the related keys can be derived from any key.
-        const job = parseJobKey(byteString(key));
-        if (job === undefined) continue;
-        const { status, bytes } = this.#judge(job, nowMs);
-        if (status !== undefined) this.#count(job, key, status);
-        work += jobKeyWork * (1 + Math.floor(bytes / valueBytesPerJobKeyWork));
-        if (work >= keysPerScrapeMax) break;
-        yield;
+        const valueWork = this.#partitions.visit(key) + this.#visitJob(key, nowMs);
+        this.#lastKey = key;
+        work += 1 + Math.floor(key.length / keyBytesPerWork) + valueWork;
+        if (work >= workPerScrapeMax) return;
+        // Most keys are neither a job's nor a partition's, and too cheap to yield after each.
+        if (valueWork > 0) yield;
       }
-      this.#from = Buffer.concat([this.#from, zero]);
-      const hasReadLastKey = keys.length < keysPerStep;
-      const mayHaveStoppedEarly = work >= keysPerScrapeMax;
-      if (hasReadLastKey && !mayHaveStoppedEarly) {
-        [this.#completePass, this.#currentPass, this.#from] = [this.#currentPass, newPass(), zero];
-        this.#partitions.endPass();
-        return;
-      }
+      if (keys.length < keysPerStep) return this.#endPass();
     }
+  }
+
+  #endPass(): void {
+    this.#completePass = this.#currentPass;
+    this.#currentPass = newPass();
+    this.#lastKey = emptyBytes;
+    this.#partitions.endPass();
+  }
+
+  /** Counts the job that the key belongs to, and returns the work that this took. Returns 0 for any other key. */
+  #visitJob(key: Uint8Array, nowMs: number): number {
+    // One character for each byte, so that the related keys can be derived from any key.
+    const job = parseJobKey(byteString(key));
+    if (job === undefined) return 0;
+    const { status, bytes } = this.#judge(job, nowMs);
+    if (status !== undefined) this.#count(job, key, status);
+    return jobKeyWork * (1 + Math.floor(bytes / valueBytesPerJobKeyWork));
   }
 
   #count({ namespace, name }: JobKey, key: Uint8Array, status: JobStatus): void {

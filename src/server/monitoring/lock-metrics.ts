@@ -11,7 +11,7 @@ import { leaseOfLockKey } from '../../proto/lock-key.ts';
 import { holderId } from '../api/lock/hold-timer.ts';
 import { findHolds, type Hold, type Holder } from '../api/lock/holds.ts';
 import type { Member, MemberState } from '../api/member.ts';
-import { keysPerScrapeMax, scanIntervalMsMin } from './job-metrics.ts';
+import { scanIntervalMsMin, workPerScrapeMax } from './job-metrics.ts';
 
 type Kind = LockQueue['kind'];
 
@@ -65,7 +65,7 @@ export class LockMetrics {
   }
 
   *#continuePass(): Steps<void> {
-    for (let work = 0; work < keysPerScrapeMax; work += keysPerStep) {
+    for (let work = 0; work < workPerScrapeMax; work += keysPerStep) {
       yield;
       // Installing a snapshot replaces the state.
       const { state } = this.#member;

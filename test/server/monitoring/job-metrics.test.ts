@@ -1,7 +1,7 @@
 /** The metric `leasehold_jobs`, on the state of a simulated member whose jobs real clients have run. */
 import { expect, test, vi } from 'vitest';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
-import { JobMetrics, keysPerScrapeMax, scanIntervalMsMin } from '../../../src/server/monitoring/job-metrics.ts';
+import { JobMetrics, scanIntervalMsMin, workPerScrapeMax } from '../../../src/server/monitoring/job-metrics.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
 const fail = () => Promise.reject(new Error('disk full'));
@@ -75,7 +75,7 @@ test('a scrape does bounded work, a pass spans several, and frequent scrapes do 
   await cluster.until(client.once('a', { occurrence: 'x' }, () => {}));
   // Each counts as 21 keys, so they are the work of one and a half scrapes.
   const value = (await cluster.until(client.get('once:a:last'))).text;
-  const count = Math.ceil((1.5 * keysPerScrapeMax) / 2_100) * 100;
+  const count = Math.ceil((1.5 * workPerScrapeMax) / 2_100) * 100;
   for (let first = 0; first < count; first += 100) {
     const puts = (t) => Array.from({ length: 100 }, (_, i) => t.put(`ns${first + i}/once:a:last`, value));
     await cluster.until(client.txn().then(puts).commit());

@@ -1,7 +1,7 @@
 /** The metric of the oldest contended lock, on a simulated member whose locks real clients hold. */
 import { expect, test, vi } from 'vitest';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
-import { keysPerScrapeMax } from '../../../src/server/monitoring/job-metrics.ts';
+import { workPerScrapeMax } from '../../../src/server/monitoring/job-metrics.ts';
 import { LockMetrics } from '../../../src/server/monitoring/lock-metrics.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
@@ -47,7 +47,7 @@ test('a scrape does bounded work, and a pass spans several', async () => {
   const { state, scrapeAfter } = setup;
   const kv = { key: Buffer.from('data'), lease: 0n, createRevision: 2, modRevision: 2 };
   // The store appears to have the work of one and a half scrapes.
-  let keysLeft = 1.5 * keysPerScrapeMax;
+  let keysLeft = 1.5 * workPerScrapeMax;
   const range = vi.spyOn(state, 'range').mockImplementation(({ limit }) => {
     keysLeft -= limit;
     return { kvs: Array(keysLeft > 0 ? limit : 0).fill(kv) };
