@@ -53,7 +53,7 @@ interface JobEnd {
 /** `refused` means that the record has changed since the start, or that the write's guard has failed. */
 type WriteResult = 'written' | 'refused' | Error;
 
-/** The error of a run that outlasts the `grace` of `Schedule.close`. control.ts recognizes it in the record. */
+/** The error of a run that outlasts the `grace` of `Schedule.close`. requested-run.ts finds it in the record. */
 export const stoppedText = 'the run was stopped, because its schedule was closed';
 const errorLengthMax = 200;
 export const stderrLengthMax = 1_000;
