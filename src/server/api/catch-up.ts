@@ -8,6 +8,7 @@ import { unreachable } from '../../base/assert.ts';
 import type { Problem } from '../../core/node/health/health.ts';
 import { type MemberId, NO_MEMBER } from '../../core/raft/entry.ts';
 import type { HostClock } from './host-clock.ts';
+import { LastServing } from './last-serving.ts';
 
 /**
  * - `current`: the member has caught up, and serves.
@@ -16,23 +17,14 @@ import type { HostClock } from './host-clock.ts';
  * - `isolated`: it cannot catch up, and serves what it can from its own state.
  * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and
  *   watches and waits end.
- *
- * Until the first `begin`, the phase is `current` although the member has not served yet. It then changes as follows:
- *
- *     in                     from                 to          when
- *     begin                  current, isolated    checking    the client ports open, or a snapshot arrives
- *     update                 any                  isolated    the member is corrupt
- *                            any                  outOfSpace  it lacks space
- *     #updatePhase           current              isolated    broken links or a hung disk *cut it off* (`isCutOff`)
- *                            current              checking    it no longer leads, and has had no barrier
- *                            isolated, outOfSpace checking    it can receive the log again
- *     #continueCatchingUp    behind               checking    it leads
- *                            checking             current     it leads, and the phase has lasted `timeoutsMax.leading`
- *                            checking, behind     isolated    `timeoutsMax.leaderless` has passed without a leader
- *     #recordContact         checking             behind      `timeoutsMax.checking` has passed under another leader
- *     #requestBarrier        all but outOfSpace   current     a barrier completes in time
  */
 export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated' | 'outOfSpace';
+
+/**
+ * Two further states let requests through without a barrier, and so are reported as the phase `current`: the time
+ * before `begin`, and that of a leader whose barrier has taken longer than `timeoutsMax.leading`.
+ */
+type State = CatchUpPhase | 'notStarted' | 'servingAsLeader';
 
 /** Time limits, in election timeouts. */
 const timeoutsMax = {
@@ -65,14 +57,9 @@ interface TrackedMember {
 export class CatchUp {
   readonly #member: TrackedMember;
   readonly #listeners = new Set<() => void>();
-  #phase: CatchUpPhase = 'current';
-  #phaseSinceMs = 0;
-  /** The start of `msSinceServing`. Undefined until the member has first entered `current`. */
-  #lastServingMs: number | undefined;
-  /** `isCutOff` at the last `update`. */
-  #wasCutOff = false;
-  /** Whether a barrier has completed in time since `begin`. Only a leader can be `current` without that. */
-  #hasCaughtUp = true;
+  readonly #lastServing = new LastServing();
+  #state: State = 'notStarted';
+  #stateSinceMs = 0;
   /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
   #firstContactMs: number | undefined;
   #lastContactMs = 0;
@@ -83,28 +70,23 @@ export class CatchUp {
   }
 
   get phase(): CatchUpPhase {
-    return this.#phase;
+    return this.#state === 'notStarted' || this.#state === 'servingAsLeader' ? 'current' : this.#state;
   }
 
   /** Whether requests wait or are refused. An `isolated` member lets them through. */
   get isInProgress(): boolean {
-    return this.#phase === 'checking' || this.#phase === 'behind' || this.#phase === 'outOfSpace';
+    return this.#state === 'checking' || this.#state === 'behind' || this.#state === 'outOfSpace';
   }
 
-  /**
-   * How long this member's clients have been looking for another one, which `delayPreface` asks while `isInProgress`.
-   * It is infinite if the member has not served since its start. Otherwise it counts from the later of two events:
-   * - The member stopped being `current` (`#enter`), which sends new requests away.
-   * - The member was cut off (`update`), which also ends the keep-alive streams.
-   */
+  /** How long this member's clients have been looking for another one. It has a meaning only while `isInProgress`. */
   get msSinceServing(): number {
-    return this.#member.clock.nowMs() - (this.#lastServingMs ?? Number.NEGATIVE_INFINITY);
+    return this.#lastServing.elapsedMs(this.#member.clock.nowMs());
   }
 
   /** The error with which requests are refused, if they are. */
   get refusal(): 'behindLeader' | 'memberLacksSpace' | undefined {
-    if (this.#phase === 'outOfSpace') return 'memberLacksSpace';
-    return this.#phase === 'behind' ? 'behindLeader' : undefined;
+    if (this.#state === 'outOfSpace') return 'memberLacksSpace';
+    return this.#state === 'behind' ? 'behindLeader' : undefined;
   }
 
   /** Calls `listener` after each change of the phase, until the returned function is called. */
@@ -114,7 +96,7 @@ export class CatchUp {
   }
 
   async whenCurrent(): Promise<void> {
-    while (this.#phase !== 'current') {
+    while (this.phase !== 'current') {
       let unsubscribe = (): void => {};
       await new Promise<void>((resolve) => (unsubscribe = this.onChange(resolve)));
       unsubscribe();
@@ -126,101 +108,97 @@ export class CatchUp {
     if (!this.isInProgress) this.#restart();
   }
 
-  #restart(): void {
-    this.#hasCaughtUp = false;
-    this.#firstContactMs = undefined;
-    this.#lastContactMs = this.#member.clock.nowMs();
-    this.#enter('checking');
-    this.#requestBarrier();
-  }
-
   /** Call whenever a part of a snapshot arrives. */
   onSnapshotData(): void {
-    if (this.#member.suspendReason === 'corrupt' || this.#phase === 'outOfSpace') return;
+    if (this.#member.suspendReason === 'corrupt' || this.#state === 'outOfSpace') return;
     this.begin();
     this.#recordContact();
   }
 
   /** Call several times per election timeout. */
   update(): void {
-    const { isCutOff, lacksSpace, suspendReason } = this.#member;
-    if (isCutOff && !this.#wasCutOff && this.#hasServed()) this.#lastServingMs = this.#member.clock.nowMs();
-    this.#wasCutOff = isCutOff;
+    const { clock, isCutOff, lacksSpace, suspendReason } = this.#member;
+    this.#lastServing.observeCutOff(isCutOff, clock.nowMs());
     // The clients of a corrupt member must see that error, and `isolated` lets their requests through to it.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (lacksSpace) this.#enter('outOfSpace');
-    else this.#updatePhase();
+    else this.#advance();
   }
 
-  #updatePhase(): void {
-    switch (this.#phase) {
+  /** Leaves the state if its cause has ended. Only `#requestBarrier` leads to `current`. */
+  #advance(): void {
+    const { isCutOff } = this.#member;
+    switch (this.#state) {
+      case 'notStarted':
+      case 'current':
+        if (isCutOff) this.#enter('isolated');
+        break;
       case 'checking':
       case 'behind':
-        this.#continueCatchingUp();
+        this.#applyTimeLimits();
+        if (this.isInProgress) this.#requestBarrier();
+        break;
+      case 'servingAsLeader':
+        if (isCutOff) this.#enter('isolated');
+        else if (this.#member.status().isLeader) this.#requestBarrier();
+        else this.#restart();
+        break;
+      case 'isolated':
+        if (this.#canReceiveLog()) this.#restart();
         break;
       case 'outOfSpace':
         // The shortage is over.
         this.#restart();
         break;
-      case 'isolated':
-        if (this.#canCatchUp()) this.#restart();
-        break;
-      case 'current':
-        if (this.#member.isCutOff) this.#enter('isolated');
-        else if (!this.#hasCaughtUp) {
-          // It serves without a barrier only because it leads. As a follower, it must catch up first.
-          if (this.#member.status().isLeader) this.#requestBarrier();
-          else this.#restart();
-        }
-        break;
       default:
-        unreachable(this.#phase);
+        unreachable(this.#state);
     }
   }
 
-  /**
-   * Whether an isolated member can receive the log again. A follower with a slow link counts as cut off even while it
-   * receives the log, so this and `#hasLeaderContact` look at the cause. Giving up needs more than staying isolated:
-   *
-   *     problem                                                    stays isolated    gives up catching up
-   *     a slow link                                                no                no
-   *     its own disk hangs                                         yes               no
-   *     `unreachable`: the leader's health reports do not arrive   yes               no
-   *     `one_way_link`: its reports do not reach the leader        yes               yes
-   */
-  #canCatchUp(): boolean {
-    const { leader, isLeader } = this.#member.status();
-    if (leader === NO_MEMBER) return false;
-    if (!this.#member.isCutOff) return true;
-    const preventsReplication = ({ member, kind }: Problem): boolean =>
-      (member === this.#member.header().memberId && kind === 'hung_disk') ||
-      (member === leader && (kind === 'unreachable' || kind === 'one_way_link'));
-    return !isLeader && !this.#member.problems().some(preventsReplication);
+  #restart(): void {
+    this.#firstContactMs = undefined;
+    this.#lastContactMs = this.#member.clock.nowMs();
+    this.#enter('checking');
+    this.#requestBarrier();
   }
 
-  /** Whether a member that is catching up may still make progress under `leader`. See the table above. */
-  #hasLeaderContact(leader: MemberId): boolean {
-    const isUnheard = this.#member.problems().some(({ member, kind }) => member === leader && kind === 'one_way_link');
-    return leader !== NO_MEMBER && !isUnheard;
-  }
-
-  /** Applies the time limits while no barrier has succeeded, and requests the next one. */
-  #continueCatchingUp(): void {
-    const { leader, isLeader } = this.#member.status();
-    const hasContact = this.#hasLeaderContact(leader);
-    if (isLeader) {
+  /** Decides how long requests wait for a barrier, and whether they are then served or refused. */
+  #applyTimeLimits(): void {
+    if (this.#member.status().isLeader) {
       this.#lastContactMs = this.#member.clock.nowMs();
-      this.#enter('checking');
-      if (this.#hasPassed(timeoutsMax.leading, this.#phaseSinceMs)) this.#enter('current');
-    } else if (hasContact) this.#recordContact();
+      if (this.#state === 'behind') this.#enter('checking');
+      else if (this.#hasPassed(timeoutsMax.leading, this.#stateSinceMs)) this.#enter('servingAsLeader');
+    } else if (this.#classifyLeaderLink() !== 'absent') this.#recordContact();
     else if (this.#hasPassed(timeoutsMax.leaderless, this.#lastContactMs)) this.#enter('isolated');
-    if (this.isInProgress) this.#requestBarrier();
   }
 
   #recordContact(): void {
     this.#lastContactMs = this.#member.clock.nowMs();
     this.#firstContactMs ??= this.#lastContactMs;
     if (this.#hasPassed(timeoutsMax.checking, this.#firstContactMs)) this.#enter('behind');
+  }
+
+  #canReceiveLog(): boolean {
+    const { leader, isLeader } = this.#member.status();
+    if (!this.#member.isCutOff) return leader !== NO_MEMBER;
+    // A follower with a slow link counts as cut off even while it receives the log. A leader that is cut off has
+    // nobody to catch up with.
+    return !isLeader && this.#classifyLeaderLink() === 'working';
+  }
+
+  /**
+   * - `working`: the log arrives, though perhaps slowly. An isolated member starts to catch up.
+   * - `absent`: there is no leader, or it does not receive this member's messages. A member stops catching up.
+   * - `doubtful`: this member's disk hangs, or the leader's health reports do not arrive. It may not get the log, so it
+   *   does not start. But it knows a leader, under which others can serve its clients, so it does not stop either.
+   */
+  #classifyLeaderLink(): 'working' | 'absent' | 'doubtful' {
+    const { leader } = this.#member.status();
+    const problems = this.#member.problems();
+    const has = (member: MemberId, kind: Problem['kind']): boolean =>
+      problems.some((problem) => problem.member === member && problem.kind === kind);
+    if (leader === NO_MEMBER || has(leader, 'one_way_link')) return 'absent';
+    return has(leader, 'unreachable') || has(this.#member.header().memberId, 'hung_disk') ? 'doubtful' : 'working';
   }
 
   /**
@@ -234,12 +212,9 @@ export class CatchUp {
     const startMs = this.#member.clock.nowMs();
     const finish = (isReached: boolean): void => {
       this.#isBarrierPending = false;
-      if (this.#phase === 'outOfSpace') return;
+      if (this.#state === 'outOfSpace') return;
       // The timeout is suspended while the member applies a long command, so a barrier can also succeed late.
-      if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) {
-        this.#hasCaughtUp = true;
-        this.#enter('current');
-      }
+      if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) this.#enter('current');
     };
     this.#member.barrier({ timeoutMs, signal: new AbortController().signal }).then(
       () => finish(true),
@@ -247,20 +222,17 @@ export class CatchUp {
     );
   }
 
-  #hasServed(): boolean {
-    return this.#lastServingMs !== undefined;
-  }
-
   #hasPassed(timeouts: number, sinceMs: number): boolean {
     return this.#member.clock.nowMs() - sinceMs >= timeouts * this.#member.options.electionTimeoutMs;
   }
 
-  #enter(phase: CatchUpPhase): void {
-    if (phase === this.#phase) return;
-    this.#phaseSinceMs = this.#member.clock.nowMs();
-    const wasServing = this.#phase === 'current' && this.#hasServed();
-    if (wasServing || phase === 'current') this.#lastServingMs = this.#phaseSinceMs;
-    this.#phase = phase;
-    for (const listener of [...this.#listeners]) listener();
+  #enter(state: State): void {
+    if (state === this.#state) return;
+    const previousPhase = this.phase;
+    const nowMs = this.#member.clock.nowMs();
+    if (this.#state === 'current' || this.#state === 'servingAsLeader') this.#lastServing.recordStop(nowMs);
+    this.#state = state;
+    this.#stateSinceMs = nowMs;
+    if (this.phase !== previousPhase) for (const listener of [...this.#listeners]) listener();
   }
 }

@@ -63,7 +63,7 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N7',
     what: 'a member that is behind requests no further read barrier after a timeout',
-    edits: [edit(catchUp, '    if (this.isInProgress) this.#requestBarrier();\n', '')],
+    edits: [edit(catchUp, '        if (this.isInProgress) this.#requestBarrier();\n', '')],
     caughtBy: ['V1'],
     searches: ['scenario:restarted-member'],
   },

@@ -14,7 +14,8 @@
  *     local member list           runs        runs       runs
  *     any other                   held        refused    refused
  *
- * Methods with the trait `catchUp: 'served'` always run. `isServed` has two exceptions to the table.
+ * Methods with the trait `catchUp: 'served'` always run. A suspended member runs no renewal (`isServed`), and
+ * clientv3's releases count as any other RPC (`forwardsRelease`).
  * Invariants: K5 (serializable reads return real past states), V6 (pending work is bounded), V14 (unused locks are
  * granted).
  */
