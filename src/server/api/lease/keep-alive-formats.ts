@@ -18,7 +18,8 @@ import {
   trySendKeepAlive,
 } from '../wire/keep-alive-codec.ts';
 import { wire } from '../wire/messages.ts';
-import type { KeepAliveFormat, Renewal } from './keep-alive-stream.ts';
+import type { KeepAliveFormat } from './keep-alive-stream.ts';
+import type { Renewal } from './renewal.ts';
 
 export const etcdKeepAliveFormat: KeepAliveFormat = {
   countLeases: () => 1,

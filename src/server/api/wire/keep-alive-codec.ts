@@ -34,6 +34,34 @@ export interface LeaseIdSink {
   onLeaseId(hi: number, lo: number): void;
 }
 
+/** Collects the ids of a request in reusable memory. */
+export class LeaseIdList implements LeaseIdSink {
+  count = 0;
+  readonly #halves: Int32Array;
+
+  constructor(idsMax: number) {
+    this.#halves = new Int32Array(2 * idsMax);
+  }
+
+  onLeaseId(hi: number, lo: number): void {
+    this.#halves[2 * this.count] = hi;
+    this.#halves[2 * this.count + 1] = lo;
+    this.count++;
+  }
+
+  hiAt(index: number): number {
+    return this.#halves[2 * index] as number;
+  }
+
+  loAt(index: number): number {
+    return this.#halves[2 * index + 1] as number;
+  }
+
+  clear(): void {
+    this.count = 0;
+  }
+}
+
 /** The result for one lease: the high and low 32 bits of its id, the encoded header, and the TTL. */
 export interface RenewalResult {
   readonly hi: number;

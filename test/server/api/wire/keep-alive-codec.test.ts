@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { splitInt64 } from '../../../../src/base/binary/protobuf.ts';
 import { encodeHeaderField, ResponseHeaders } from '../../../../src/server/api/header.ts';
 import { etcdKeepAliveFormat } from '../../../../src/server/api/lease/keep-alive-formats.ts';
-import { Renewal } from '../../../../src/server/api/lease/keep-alive-stream.ts';
+import { Renewal } from '../../../../src/server/api/lease/renewal.ts';
 import { toBigInt, toInt64 } from '../../../../src/server/api/wire/int64.ts';
 import {
   encodeKeepAliveBatch,
