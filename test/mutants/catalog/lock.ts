@@ -3,6 +3,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const queue = 'src/core/state/lock/queue.ts';
 const acquireCall = 'src/server/api/lock/acquire-call.ts';
+const queueKey = 'src/server/api/lock/queue-key.ts';
 const httpAcquisition = 'src/server/api/lock/http/acquisition.ts';
 const httpService = 'src/server/api/lock/http/service.ts';
 const lockInvariants = ['F3', 'F1', 'F2', 'F4'];
@@ -97,12 +98,12 @@ export const lockMutants: readonly Mutant[] = [
         "writeRevision > 2 ** 40 ? { ...createdAt(key, writeRevision - 2 ** 40), result: 'greater' } : { ...createdAt(key, writeRevision), target: 'mod' }",
       ),
       edit(
-        acquireCall,
+        queueKey,
         '    for (;;) {\n',
         '    for (;;) {\n      this.#writeRevision = 2 ** 40 + this.#member.state.revision;\n',
       ),
       edit(
-        acquireCall,
+        queueKey,
         '      this.#joinRevision = revision;\n',
         '      this.#joinRevision = revision;\n      this.#writeRevision = 0;\n',
       ),
@@ -113,7 +114,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y8',
     what: 'a Lock call that reaches the front succeeds although another call wrote its key last',
-    edits: [edit(acquireCall, '!== this.#writeRevision)', '=== undefined)')],
+    edits: [edit(acquireCall, 'if (!key.isLastWriter()) {', 'if (false) {')],
     caughtBy: ['F3', 'F10'],
     searches: ['api'],
   },
@@ -129,7 +130,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y10',
     what: 'a Lock call keeps waiting on a member that is cut off',
-    edits: [edit(acquireCall, "if (this.#memberLags) throw rpcError('memberLags');", '')],
+    edits: [edit(acquireCall, "if (this.#stopReason === 'memberLags') throw rpcError('memberLags');", '')],
     caughtBy: ['V14'],
     searches: ['scenario:locks-on-isolated-member'],
   },
@@ -169,7 +170,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y14',
     what: 'a member goes on renewing an HTTP lock after its Acquire call has ended',
-    edits: [edit(httpAcquisition, 'this.#renewalTimer?.cancel();\n      this.#renewalTimer = undefined;', '')],
+    edits: [edit(httpAcquisition, 'stopRenewing();', '')],
     caughtBy: ['V9', 'V14'],
     searches: ['http-locks'],
   },

@@ -7,7 +7,7 @@
  * for the RPC is revoked. A member that shuts down rejects these commands as `stopped`, and they are not retried. The
  * keys thus stay, so that clients can retry on another member and keep their position.
  *
- * `acquire` does all of this. The HTTP lock (http/acquisition.ts) combines `admit`, `join` and `cleanUp` itself.
+ * `acquire` does all of this. The HTTP lock (http/acquisition.ts) combines `admit`, `join` and `finish` itself.
  * Invariants: F10 (cleanup releases no lock).
  */
 
@@ -23,9 +23,10 @@ import { newLeaseId } from '../auth/team-leases.ts';
 import type { CallContext } from '../call-context.ts';
 import type { RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
-import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
-import { AcquireCall, type AcquireRequest, type AcquireResult } from './acquire-call.ts';
+import { reportIfBug, rpcError, UnavailableError } from '../wire/errors.ts';
+import { AcquireCall, type AcquireResult } from './acquire-call.ts';
 import { LagMonitor } from './lag-monitor.ts';
+import { type AcquireRequest, QueueKey } from './queue-key.ts';
 
 /** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
 const sessionTtlSeconds = 60;
@@ -36,34 +37,26 @@ const internalContext: RequestContext = {
   signal: new AbortController().signal,
 };
 
-/** An RPC that is within the limit on lock waiters. `admit` creates it. */
+/** An RPC that counts against the limit on lock waiters, from `admit` to `finish`. */
 export interface AdmittedRpc {
   readonly ctx: CallContext;
   readonly client: Client;
   /** The admission cost of each of its writes. */
   readonly costUs: number;
-  /** Set by `join`. Its `writeRevision` tells whether there is a key to clean up. */
-  call?: AcquireCall;
-  /** Set by `cleanUp`. Resolves when the deletion has ended. */
-  cleanup?: Promise<void>;
+  /** How much it counts against the limit. */
+  readonly weight: number;
 }
 
 /**
  * The RPCs on this member with the same lock and lease, which share one key. If one that fails deleted the key, it
- * would end the wait of the others. So only the last one to end cleans up.
+ * would end the wait of the others. So only the last one to end cleans up, and only if the one that wrote the key last
+ * has failed. A call succeeds only as the last writer (queue-key.ts), so this never deletes a holder's key.
  */
 interface KeyUsage {
   calls: number;
-  /**
-   * The write for which the key is to be deleted, or 0. `abandonCommand` deletes the key only if that write is still
-   * its last. Suppose that call A has written at revision 5, and call B at 7:
-   *
-   *     ends first    ends last     value    the key
-   *     A fails       B fails       7        is deleted
-   *     A fails       B succeeds    0        stays
-   *     B succeeds    A fails       5        stays, because the deletion finds revision 7
-   */
-  abandonedRevision: number;
+  /** The latest write by any of those that have ended, and whether that call has failed. */
+  lastWriteRevision: number;
+  hasLastWriterFailed: boolean;
 }
 
 export class LockQueues {
@@ -78,28 +71,18 @@ export class LockQueues {
 
   /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
   acquire(request: AcquireRequest, ctx: CallContext): Promise<AcquireResult> {
-    return this.admit(request.requestBytes, ctx, (rpc) =>
-      request.lease === NO_LEASE ? this.#joinWithNewLease(rpc, request) : this.#joinWithGivenLease(rpc, request),
-    );
+    const rpc = this.admit(request.requestBytes, ctx);
+    if (rpc === undefined) return Promise.reject(rpcError('tooManyRequests'));
+    return request.lease === NO_LEASE ? this.#joinWithNewLease(rpc, request) : this.#joinWithGivenLease(rpc, request);
   }
 
-  /**
-   * Calls `run`, unless there are too many lock waiters. If `run` cleans up, it must do so before its promise settles,
-   * or in a callback that it has added to that promise, which then runs before the one added here.
-   */
-  admit<T>(requestBytes: number, ctx: CallContext, run: (rpc: AdmittedRpc) => Promise<T>): Promise<T> {
+  /** Returns undefined if there are too many lock waiters. Otherwise the caller must call `finish` once. */
+  admit(requestBytes: number, ctx: CallContext): AdmittedRpc | undefined {
     const client = this.#api.admission.getClient(ctx);
     const weight = lockWaiterWeight(requestBytes);
     const costUs = lockCostUs(requestBytes);
     client.recordRequest(requestBytes, costUs);
-    if (!client.tryReserve('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
-    const rpc: AdmittedRpc = { ctx, client, costUs };
-    const result = run(rpc);
-    // An RPC counts against the limit on lock waiters until its key is deleted, which limits pending cleanups too.
-    const release = (): void => client.release('lock_waiters', weight);
-    const onEnd = (): void => (rpc.cleanup === undefined ? release() : void rpc.cleanup.then(release, release));
-    result.then(onEnd, onEnd);
-    return result;
+    return client.tryReserve('lock_waiters', weight) ? { ctx, client, costUs, weight } : undefined;
   }
 
   /** Grants a lease for a caller without one. */
@@ -112,33 +95,38 @@ export class LockQueues {
     return result.id;
   }
 
-  /** Like `acquire`, but the caller cleans up. */
-  join(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
-    const { ctx, client, costUs } = rpc;
+  /** Writes `key`, and waits until it is first. */
+  join({ ctx, client, costUs }: AdmittedRpc, key: QueueKey): Promise<AcquireResult> {
     const { member, admission } = this.#api;
+    // Only a write with a known outcome can be undone. So from here on, the RPC waits for the member's own timeout
+    // instead of the client's. The client's deadline still ends the call, which `hasCallEnded` shows.
+    ctx.timeoutMs = undefined;
     return toPromise((waiter) => {
-      const call = new AcquireCall(member, this.#lagMonitor, request, ctx, waiter);
-      rpc.call = call;
+      const call = new AcquireCall(member, this.#lagMonitor, key, ctx, waiter);
       admission.writes.run(client.writes, costUs, () => call.start()).catch((error: unknown) => waiter.failed(error));
     });
   }
 
   #joinWithGivenLease(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
     const { name, lease } = request;
+    const key = new QueueKey(this.#api.member, request, rpc.ctx);
     const id = `${lease} ${byteString(name)}`;
-    const usage = this.#keyUsage.get(id) ?? { calls: 0, abandonedRevision: 0 };
+    const usage = this.#keyUsage.get(id) ?? { calls: 0, lastWriteRevision: 0, hasLastWriterFailed: false };
     this.#keyUsage.set(id, usage);
     usage.calls++;
     const onEnd = (hasFailed: boolean): void => {
-      const { writeRevision } = rpc.call as AcquireCall;
-      if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
-      if (--usage.calls > 0) return;
-      this.#keyUsage.delete(id);
-      if (usage.abandonedRevision > 0) {
-        this.cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
+      if (key.writeRevision > usage.lastWriteRevision) {
+        usage.lastWriteRevision = key.writeRevision;
+        usage.hasLastWriterFailed = hasFailed;
       }
+      const isLastCall = --usage.calls === 0;
+      if (isLastCall) this.#keyUsage.delete(id);
+      if (isLastCall && usage.hasLastWriterFailed) {
+        // The command has no effect if the key has been written since, as by a call on another member.
+        this.finish(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.lastWriteRevision));
+      } else this.finish(rpc);
     };
-    const result = this.join(rpc, request);
+    const result = this.join(rpc, key);
     result.then(
       () => onEnd(/* hasFailed */ false),
       () => onEnd(/* hasFailed */ true),
@@ -148,22 +136,31 @@ export class LockQueues {
 
   /** The new lease is not shared, so cleanup revokes it. That deletes the key even if the join's outcome is unknown. */
   async #joinWithNewLease(rpc: AdmittedRpc, request: AcquireRequest): Promise<AcquireResult> {
-    const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
-    let holdsLock = false;
+    const { member, admission } = this.#api;
+    let cleanup: Command | undefined;
     try {
-      const result = await this.join(rpc, { ...request, lease });
-      holdsLock = result !== 'gone';
+      const lease = await admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
+      cleanup = { type: 'revoke', id: lease };
+      const result = await this.join(rpc, new QueueKey(member, { ...request, lease }, rpc.ctx));
+      if (result !== 'gone') cleanup = undefined;
       return result;
     } finally {
-      if (!holdsLock) this.cleanUp(rpc, { type: 'revoke', id: lease });
+      this.finish(rpc, cleanup);
     }
   }
 
-  /** Deletes the key of an RPC in the background. No client receives an error from this, so only a bug is reported. */
-  cleanUp(rpc: AdmittedRpc, command: Command): void {
-    rpc.cleanup = this.#proposeWithRetries(rpc, command).catch(
-      (error: unknown) => void toRpcError(error, this.#api.onBug),
-    );
+  /**
+   * Ends an RPC, and proposes its `cleanup` in the background. The RPC counts as a lock waiter until that has ended,
+   * which limits pending cleanups too.
+   */
+  finish(rpc: AdmittedRpc, cleanup?: Command): void {
+    const release = (): void => rpc.client.release('lock_waiters', rpc.weight);
+    if (cleanup === undefined) release();
+    else {
+      void this.#proposeWithRetries(rpc, cleanup)
+        .catch((error: unknown) => reportIfBug(error, this.#api.onBug))
+        .then(release, release);
+    }
   }
 
   /** If all attempts fail, the key is deleted when its lease expires. */

@@ -212,6 +212,11 @@ export function toRpcError(error: unknown, onBug: (error: unknown) => void): Rpc
   return rpcError('internal');
 }
 
+/** For an error that no client receives: passes it to `onBug` unless it is an expected one. */
+export function reportIfBug(error: unknown, onBug: (error: unknown) => void): void {
+  toRpcError(error, onBug);
+}
+
 /** Returns the statuses that a transport ends RPCs with. `onBug` is as in `toRpcError`. */
 export function transportErrors(onBug: (error: unknown) => void): TransportErrors {
   return { named: rpcError, fromThrown: (error) => toRpcError(error, onBug) };

@@ -13,14 +13,15 @@ import type { KeyValue } from '../../../../core/store/commands/outcome.ts';
 import { hasCallEnded } from '../../../../transport/rpc/service.ts';
 import type { RpcError } from '../../../../transport/rpc/status.ts';
 import { newLeaseId } from '../../auth/team-leases.ts';
-import type { HostTimer } from '../../host-clock.ts';
+import type { CallContext } from '../../call-context.ts';
 import { recoveryPollMs, recoveryRefusal } from '../../interceptors/recovery-wait.ts';
 import { readRange } from '../../kv/read.ts';
 import { toLeaseCaller } from '../../lease/callers.ts';
 import type { Api } from '../../method.ts';
 import type { Sparse } from '../../wire/codec.ts';
-import { detailedError, isError, rpcError, toRpcError, UnavailableError } from '../../wire/errors.ts';
+import { detailedError, isError, reportIfBug, rpcError, UnavailableError } from '../../wire/errors.ts';
 import type { Message } from '../../wire/messages.ts';
+import { QueueKey } from '../queue-key.ts';
 import type { AdmittedRpc, LockQueues } from '../queues.ts';
 import { formatLockId, type LockId } from './id.ts';
 import type { AcquireOptions } from './options.ts';
@@ -37,44 +38,46 @@ const spentShareMax = 0.1;
 export class HttpAcquisition {
   readonly #api: Api;
   readonly #queues: LockQueues;
-  readonly #rpc: AdmittedRpc;
+  readonly #ctx: CallContext;
   readonly #options: AcquireOptions;
   readonly #lease: LeaseId;
   readonly #receivedMs: number;
   readonly #waitUntilMs: number;
   /** When the latest grant or renewal that succeeded was requested. The lease lasts a TTL from then (L1). */
   #renewedMs = 0;
-  /** Set while the call is in the queue. */
-  #renewalTimer: HostTimer | undefined;
+  /** Whether a join has created the key, or has failed without an outcome. */
+  #mayHaveKey = false;
 
-  constructor(api: Api, queues: LockQueues, rpc: AdmittedRpc, options: AcquireOptions) {
+  constructor(api: Api, queues: LockQueues, ctx: CallContext, options: AcquireOptions) {
     this.#api = api;
     this.#queues = queues;
-    this.#rpc = rpc;
+    this.#ctx = ctx;
     this.#options = options;
-    this.#lease = newLeaseId(api.member, rpc.ctx.caller);
+    this.#lease = newLeaseId(api.member, ctx.caller);
     this.#receivedMs = api.member.clock.nowMs();
     this.#waitUntilMs = this.#receivedMs + options.waitMs;
   }
 
-  async run(): Promise<Sparse<Message<'AcquireResponse'>>> {
+  async run(requestBytes: number): Promise<Sparse<Message<'AcquireResponse'>>> {
     const { name, ttlMs, waitMs } = this.#options;
-    if (waitMs === 0) await this.#refuseIfHeld();
+    const rpc = this.#queues.admit(requestBytes, this.#ctx);
+    if (rpc === undefined) throw rpcError('tooManyRequests');
+    let id: LockId;
     try {
-      const id = await this.#acquireAfterRecovery();
+      if (waitMs === 0) await this.#refuseIfHeld();
+      id = await this.#acquireAfterRecovery(rpc);
       await this.#renewForHolder();
-      if (hasCallEnded(this.#rpc.ctx)) throw rpcError('canceled');
-      // The caller knows only when it sent the request, so the lock's validity counts from the request's arrival.
-      const valid = validMs(this.#renewedMs - this.#receivedMs, ttlMs);
-      return { id: formatLockId(id), token: id.token, validMs: valid, ttlMs };
+      if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     } catch (error) {
-      const holder = isError(error, 'lockHeld') ? this.#readHolder() : undefined;
-      // A join without an outcome may have created the key too.
-      if (this.#hasJoined() || error instanceof UnavailableError) {
-        this.#queues.cleanUp(this.#rpc, deleteCommand(candidateKey(queuePrefix(name), this.#lease)));
-      }
-      throw holder === undefined ? error : heldError(await holder);
+      const cleanup = this.#mayHaveKey ? deleteCommand(candidateKey(queuePrefix(name), this.#lease)) : undefined;
+      this.#queues.finish(rpc, cleanup);
+      // A wait that has run out ends with the plain error, which lacks the holder.
+      throw isError(error, 'lockHeld') ? heldError(await this.#readHolder()) : error;
     }
+    this.#queues.finish(rpc);
+    // The caller knows only when it sent the request, so the lock's validity counts from the request's arrival.
+    const valid = validMs(this.#renewedMs - this.#receivedMs, ttlMs);
+    return { id: formatLockId(id), token: id.token, validMs: valid, ttlMs };
   }
 
   /**
@@ -84,69 +87,81 @@ export class HttpAcquisition {
    */
   async #refuseIfHeld(): Promise<void> {
     if ((await this.#readHolder()) === undefined) return;
-    await this.#api.member.barrier(this.#rpc.ctx);
+    await this.#api.member.barrier(this.#ctx);
     const holder = await this.#readHolder();
     if (holder !== undefined) throw heldError(holder);
   }
 
   async #readHolder(): Promise<KeyValue | undefined> {
-    const { result } = await readRange(this.#api, this.#rpc.ctx, oldestKeyRange(queuePrefix(this.#options.name)));
+    const { result } = await readRange(this.#api, this.#ctx, oldestKeyRange(queuePrefix(this.#options.name)));
     return result.kvs[0];
   }
 
-  /**
-   * After a recovery, no lock is granted for a known time, and the join is rejected. This repeats it once that time is
-   * over. If the caller does not wait that long, it is refused at once.
-   */
-  async #acquireAfterRecovery(): Promise<LockId> {
-    const { member } = this.#api;
+  /** After a recovery, no lock is granted for a known time, and the join is rejected. This repeats it afterwards. */
+  async #acquireAfterRecovery(rpc: AdmittedRpc): Promise<LockId> {
     for (;;) {
       try {
-        return await this.#acquire();
+        return await this.#acquire(rpc);
       } catch (error) {
         if (!isError(error, 'locksWait')) throw error;
       }
-      do {
-        const leftMs = member.recoveryWait.locksMs;
-        const outlastsWait = member.clock.nowMs() + leftMs >= this.#waitUntilMs;
-        if (outlastsWait || member.isStopping) throw recoveryRefusal('locksWait', leftMs);
-        await new Promise<void>((resolve) => member.clock.after(recoveryPollMs, resolve));
-      } while (member.recoveryWait.locksMs > 0 && !hasCallEnded(this.#rpc.ctx));
+      await this.#waitForRecoveryEnd();
     }
   }
 
-  async #acquire(): Promise<LockId> {
+  /** Refuses at once if the caller does not wait that long. */
+  async #waitForRecoveryEnd(): Promise<void> {
+    const { member } = this.#api;
+    do {
+      const leftMs = member.recoveryWait.locksMs;
+      const outlastsWait = member.clock.nowMs() + leftMs >= this.#waitUntilMs;
+      if (outlastsWait || member.isStopping) throw recoveryRefusal('locksWait', leftMs);
+      await new Promise<void>((resolve) => member.clock.after(recoveryPollMs, resolve));
+      if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+    } while (member.recoveryWait.locksMs > 0);
+  }
+
+  async #acquire(rpc: AdmittedRpc): Promise<LockId> {
     const { member, metrics } = this.#api;
     const { name, value, ttlMs } = this.#options;
     const limits = { grantTtlMs: ttlMs, waitUntilMs: this.#waitUntilMs, requestBytes: name.length + value.length };
-    const startMs = member.clock.nowMs();
-    this.#renewedMs = startMs;
-    this.#scheduleRenewal(ttlMs / 3);
+    const key = new QueueKey(member, { name, value, lease: this.#lease, ...limits }, this.#ctx);
+    this.#renewedMs = member.clock.nowMs();
+    const stopRenewing = this.#startRenewing();
     try {
-      const result = await this.#queues.join(this.#rpc, { name, value, lease: this.#lease, ...limits });
+      const result = await this.#queues.join(rpc, key);
       if (result === 'gone') throw rpcError('placeLost');
       return result;
+    } catch (error) {
+      if (error instanceof UnavailableError) this.#mayHaveKey = true;
+      throw error;
     } finally {
-      this.#renewalTimer?.cancel();
-      this.#renewalTimer = undefined;
-      if (this.#hasJoined()) {
+      stopRenewing();
+      if (key.writeRevision > 0) {
+        this.#mayHaveKey = true;
         metrics.leaseGranted(ttlMs / 1_000);
-        member.leaseCallers.recordGrant(this.#lease, toLeaseCaller(this.#rpc.ctx, 'grant'), member.clock.nowMs());
+        member.leaseCallers.recordGrant(this.#lease, toLeaseCaller(this.#ctx, 'grant'), member.clock.nowMs());
       }
     }
   }
 
-  #hasJoined(): boolean {
-    return (this.#rpc.call?.writeRevision ?? 0) > 0;
-  }
-
-  /** A failure needs no report: if the lease expires, the deletion of its key ends the wait. */
-  #scheduleRenewal(delayMs: number): void {
-    const timer = this.#api.member.clock.after(delayMs, async () => {
-      const isRenewed = await this.#renew().catch((error: unknown) => void toRpcError(error, this.#api.onBug));
-      if (this.#renewalTimer === timer) this.#scheduleRenewal(isRenewed ? this.#options.ttlMs / 3 : renewalRetryMs);
-    });
-    this.#renewalTimer = timer;
+  /**
+   * Renews the lease until the returned function is called. A failure needs no report: if the lease expires, the
+   * deletion of its key ends the wait.
+   */
+  #startRenewing(): () => void {
+    const { member, onBug } = this.#api;
+    const intervalMs = this.#options.ttlMs / 3;
+    let isStopped = false;
+    const renew = async (): Promise<void> => {
+      const isRenewed = await this.#renew().catch((error: unknown) => reportIfBug(error, onBug));
+      if (!isStopped) timer = member.clock.after(isRenewed === true ? intervalMs : renewalRetryMs, renew);
+    };
+    let timer = member.clock.after(intervalMs, renew);
+    return () => {
+      isStopped = true;
+      timer.cancel();
+    };
   }
 
   async #renewForHolder(): Promise<void> {
@@ -157,7 +172,7 @@ export class HttpAcquisition {
   /** Resolves with whether the lease exists. */
   async #renew(): Promise<boolean> {
     const sentMs = this.#api.member.clock.nowMs();
-    if ((await renewLease(this.#api, this.#lease, this.#rpc.ctx)) === undefined) return false;
+    if ((await renewLease(this.#api, this.#lease, this.#ctx)) === undefined) return false;
     this.#renewedMs = Math.max(this.#renewedMs, sentMs);
     return true;
   }

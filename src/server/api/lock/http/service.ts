@@ -37,7 +37,7 @@ export function httpLockService(api: Api, queues: LockQueues): ServiceMethods {
     '/leasehold.v1.Lock/Acquire': unary('Acquire', async (message, ctx, requestBytes) => {
       const options = parseAcquireOptions(message, ctx, member);
       refuseIfCutOff(member);
-      return queues.admit(requestBytes, ctx, (rpc) => new HttpAcquisition(api, queues, rpc, options).run());
+      return new HttpAcquisition(api, queues, ctx, options).run(requestBytes);
     }),
     '/leasehold.v1.Lock/Renew': unary('Renew', async (message, ctx) => {
       const id = parseLockId(message.id);
