@@ -54,7 +54,11 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       edit(progress, 'if (hub.revision < this.#revisionMin) {', 'if (hub.revision < 0) {'),
       // The barrier for a watcher that starts ahead would otherwise wait for the hub too.
-      edit(progress, 'Math.max(hub.revision, ', 'Math.max(this.#api.member.state.revision, '),
+      edit(
+        progress,
+        'hub.revision < this.#unconfirmedStart',
+        'this.#api.member.state.revision < this.#unconfirmedStart',
+      ),
     ],
     caughtBy: ['W10'],
     searches: ['api'],

@@ -3,8 +3,8 @@
  * received everything up to the revision in the header. After a reconnect, the client resumes behind that revision, so
  * it must never be ahead of an undelivered event.
  *
- * There are three kinds: one for the whole stream when the client requests it, a periodic one for each idle watcher
- * with `progressNotify`, and one for a Go client that waits for a lock (lock-wait.ts).
+ * One for the whole stream is sent when the client requests it, and one for each idle watcher with `progressNotify` is
+ * sent periodically. `LockWaits` sends a third kind.
  *
  * The member's `WatchHub` *wakes* the watchers for which a revision has events. Each then *lags* until the stream has
  * sent those (stream.ts). The hub does so after each log entry, so `hub.revision` is behind `state.revision`, that of
@@ -18,74 +18,58 @@ import type { Outgoing } from '../../../transport/rpc/service.ts';
 import type { CallContext } from '../call-context.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Api } from '../method.ts';
-import type { Sparse } from '../wire/codec.ts';
-import { rpcError, toRpcError } from '../wire/errors.ts';
+import { reportIfBug } from '../wire/errors.ts';
 import { toInt64 } from '../wire/int64.ts';
-import type { WatchResponse } from '../wire/messages.ts';
-import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
-import { noWatchId, type StreamWatcher, type StreamWatchers } from './watchers.ts';
+import { isLockWait, LockWaits } from './lock-wait.ts';
+import { noWatchId, type ProgressStream, type StreamWatcher } from './watchers.ts';
 
 /** How often a progress request is checked while it waits for the end of a partly applied entry. */
 const retryMs = 10;
 
-/** The parts of `WatchStream` that are needed here. */
-interface Stream {
-  readonly watchers: StreamWatchers;
-  /** Whether the client has yet to read earlier responses, so that no events are sent. */
-  readonly isBlocked: boolean;
-  readonly isClosed: boolean;
-  send(response: Sparse<WatchResponse>): void;
-  /** Sends the events that are due, and then calls `sendIfRequested`. */
-  scheduleSend(): void;
-}
-
 export class StreamProgress {
   readonly #api: Api;
-  readonly #stream: Stream;
+  readonly #stream: ProgressStream;
   readonly #outgoing: Outgoing;
   readonly #ctx: CallContext;
-  #isRequested = false;
+  /** Requests that arrive before the response share it. */
+  #request: 'none' | 'pending' | 'awaitingBarrier' = 'none';
   /** The store's revision at the last create or progress request. No lower one is sent in response to a request. */
   #revisionMin = 0;
-  /** The highest revision after which a watcher of this stream has started. It may be ahead of the store. */
-  #startsAfterMax = 0;
-  /** `#startsAfterMax` before the last barrier. If the store is still behind it, that start lies in the future. */
-  #confirmedStartsAfter = 0;
-  #awaitsBarrier = false;
+  /** The highest revision after which a watcher has started since the last barrier; 0 if none has. */
+  #unconfirmedStart = 0;
   #retryTimer: HostTimer | undefined;
   readonly #periodicTimer: HostTimer;
   #isSendingPeriodic = false;
-  /** The watchers that wait for a lock, each with the last revision that it was told. Created on demand. */
-  #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
+  /** Created on demand. */
+  #lockWaits: LockWaits | undefined;
 
-  constructor(api: Api, stream: Stream, outgoing: Outgoing, ctx: CallContext, intervalMs: number) {
+  constructor(api: Api, stream: ProgressStream, outgoing: Outgoing, ctx: CallContext, intervalMs: number) {
     this.#api = api;
     this.#stream = stream;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
-    this.#periodicTimer = api.member.clock.every(intervalMs, () => this.#runSteps(this.#sendPeriodic()));
-  }
-
-  /**
-   * Call before a `created` response is sent, which may carry the store's revision. A progress request that is already
-   * pending must not be answered afterwards with a lower revision than that response has (W10).
-   */
-  onCreateRequest(): void {
-    this.#revisionMin = this.#api.member.state.revision;
+    const { clock, scheduler } = api.member;
+    this.#periodicTimer = clock.every(
+      intervalMs,
+      () => void scheduler.runSteps('bulk', this.#sendPeriodic(), ctx.peer),
+    );
   }
 
   onWatcherAdded(entry: StreamWatcher): void {
+    const { member } = this.#api;
     const { spec, startsAfter } = entry.watcher;
-    this.#startsAfterMax = Math.max(this.#startsAfterMax, startsAfter);
-    if (isLockWait(spec, this.#ctx, this.#api.member)) this.#addLockWait(entry, spec.startRevision);
+    this.#unconfirmedStart = Math.max(this.#unconfirmedStart, startsAfter);
+    if (!isLockWait(spec, this.#ctx, member)) return;
+    this.#lockWaits ??= new LockWaits(member, this.#stream, this.#outgoing, this.#ctx);
+    this.#lockWaits.add(entry);
   }
 
   onWatcherRemoved(entry: StreamWatcher): void {
-    this.#lockWaits?.revisions.delete(entry);
+    this.#lockWaits?.remove(entry);
   }
 
   close(): void {
-    this.#lockWaits?.timer.cancel();
+    this.#lockWaits?.close();
     this.#periodicTimer.cancel();
     this.#retryTimer?.cancel();
   }
@@ -93,33 +77,39 @@ export class StreamProgress {
   // ── on request ──
 
   onProgressRequest(): void {
-    this.#isRequested = true;
-    this.#revisionMin = this.#api.member.state.revision;
+    if (this.#request === 'none') this.#request = 'pending';
+    this.requireCurrentRevision();
     if (this.#stream.watchers.lagging.isEmpty && !this.#stream.isBlocked) this.sendIfRequested();
   }
 
-  /** Responds to a pending progress request. Call it only when no watcher lags. */
+  /** From now on, no request is answered with a revision below the store's current one. */
+  requireCurrentRevision(): void {
+    this.#revisionMin = this.#api.member.state.revision;
+  }
+
+  /** Responds to a pending progress request, or arranges to be called again. Call it only when no watcher lags. */
   sendIfRequested(): void {
-    if (!this.#isRequested) return;
-    const { hub, clock } = this.#api.member;
-    // The hub is behind the store while an entry is partly applied. The end of that entry wakes this stream only if it
-    // has events for it, so the stream polls.
+    if (this.#request !== 'pending') return;
+    const { hub } = this.#api.member;
     if (hub.revision < this.#revisionMin) {
-      this.#retryTimer ??= clock.after(retryMs, () => {
-        this.#retryTimer = undefined;
-        this.#stream.scheduleSend();
-      });
-      return;
-    }
-    // While the hub is still waking watchers for new events, some may lag without being in `watchers.lagging` yet.
-    if (hub.waking) {
+      // An entry is partly applied. Its end wakes this stream only if it has events for it, so the stream polls.
+      this.#retrySoon();
+    } else if (hub.waking) {
+      // Some watchers may have events without being in `watchers.lagging` yet.
       this.#stream.scheduleSend();
-      return;
+    } else if (hub.revision < this.#unconfirmedStart) {
+      void this.#retryAfterBarrier();
+    } else {
+      this.#request = 'none';
+      this.#stream.send({ watchId: noWatchId });
     }
-    this.#isRequested = false;
-    const mayBeBehindWatcher = this.#startsAfterMax > Math.max(hub.revision, this.#confirmedStartsAfter);
-    if (mayBeBehindWatcher) void this.#requestAfterBarrier();
-    else this.#stream.send({ watchId: noWatchId });
+  }
+
+  #retrySoon(): void {
+    this.#retryTimer ??= this.#api.member.clock.after(retryMs, () => {
+      this.#retryTimer = undefined;
+      this.#stream.scheduleSend();
+    });
   }
 
   /**
@@ -127,26 +117,30 @@ export class StreamProgress {
    * If it were told 90, Go's client would resume from there next time, and get events twice (W2). So this member first
    * catches up through a read barrier. If that fails, the request gets no response, as on etcd.
    */
-  async #requestAfterBarrier(): Promise<void> {
-    if (this.#awaitsBarrier) return;
-    this.#awaitsBarrier = true;
-    const startsAfter = this.#startsAfterMax;
+  async #retryAfterBarrier(): Promise<void> {
+    this.#request = 'awaitingBarrier';
+    // A start that is still ahead of the store after the barrier lies in the future, and needs no further one.
+    const start = this.#unconfirmedStart;
+    this.#unconfirmedStart = 0;
     try {
       await this.#api.member.barrier(this.#ctx);
     } catch (error) {
-      // No client gets this error. The conversion only reports it if it is a bug.
-      toRpcError(error, this.#api.onBug);
+      this.#unconfirmedStart = Math.max(this.#unconfirmedStart, start);
+      reportIfBug(error, this.#api.onBug);
       return;
     } finally {
-      this.#awaitsBarrier = false;
+      this.#request = 'none';
     }
-    this.#confirmedStartsAfter = startsAfter;
     if (!this.#stream.isClosed) this.onProgressRequest();
   }
 
   // ── periodically ──
 
-  /** Notifies the watchers that are `quiet`: they have had no event since the last period. */
+  /** Spares the watcher the next periodic response. */
+  onEventsSent(entry: StreamWatcher): void {
+    entry.isIdle = false;
+  }
+
   *#sendPeriodic(): Generator<void> {
     if (this.#isSendingPeriodic || this.#stream.isBlocked) return;
     this.#isSendingPeriodic = true;
@@ -154,41 +148,10 @@ export class StreamProgress {
     for (const entry of this.#stream.watchers.live.values()) {
       if (this.#stream.isClosed) break;
       if (!entry.progressNotify || !hub.canReportProgress(entry.watcher)) continue;
-      if (entry.quiet) this.#stream.send({ watchId: toInt64(entry.id) });
-      entry.quiet = true;
+      if (entry.isIdle) this.#stream.send({ watchId: toInt64(entry.id) });
+      entry.isIdle = true;
       yield;
     }
     this.#isSendingPeriodic = false;
-  }
-
-  // ── for Go clients that wait for a lock ──
-
-  #addLockWait(entry: StreamWatcher, revision: number): void {
-    const { member } = this.#api;
-    // A member that is cut off would never report that the waiter owns the lock. So it ends the stream, and Go's client
-    // resumes the watch on another member.
-    const check = (): void => {
-      if (member.isCutOff && this.#lockWaits?.revisions.size !== 0) this.#outgoing.fail(rpcError('memberLags'));
-      else this.#runSteps(this.#sendToLockWaits());
-    };
-    this.#lockWaits ??= { revisions: new Map(), timer: member.clock.every(lockWaitCheckMs, check) };
-    this.#lockWaits.revisions.set(entry, revision);
-  }
-
-  /** Tells a waiter the current revision before compaction removes the one from which it would resume. */
-  *#sendToLockWaits(): Generator<void> {
-    const { member } = this.#api;
-    const { hub } = member;
-    for (const [entry, revision] of this.#lockWaits?.revisions ?? []) {
-      if (this.#stream.isClosed || this.#stream.isBlocked) return;
-      if (!isNearCompaction(revision, member) || hub.waking || !hub.canReportProgress(entry.watcher)) continue;
-      this.#lockWaits?.revisions.set(entry, hub.revision);
-      this.#stream.send({ watchId: toInt64(entry.id) });
-      yield;
-    }
-  }
-
-  #runSteps(steps: Generator<void>): void {
-    void this.#api.member.scheduler.runSteps('bulk', steps, this.#ctx.peer);
   }
 }

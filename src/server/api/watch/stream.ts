@@ -65,14 +65,6 @@ function specWeight({ key, rangeEnd }: WatchSpec): number {
 
 export class WatchStream {
   readonly watchers = new StreamWatchers();
-  /**
-   * Set for either of two causes, which `#deferred` tells apart:
-   *
-   *     cause                             `#deferred`  `send` meanwhile  unblocked when
-   *     the send buffer is full           undefined    still writes      the buffer has drained
-   *     a large response is being sent    an array     appends to it     that response has been sent
-   */
-  isBlocked = false;
   isClosed = false;
   readonly #member: Member;
   /** Whether this is a `leasehold.v1.Watch` stream, which reports the causes of deletions. */
@@ -88,8 +80,10 @@ export class WatchStream {
   readonly #responses = new WatchResponses();
   /** Responses queued behind a large response; undefined unless one is being sent. */
   #deferred: Uint8Array[] | undefined;
-  /** No requests are read until the scheduler has time. */
+  #isSendBufferFull = false;
+  /** Set from a burst of requests until the scheduler has time. */
   #isThrottled = false;
+  #isReadingPaused = false;
   #isScheduled = false;
   /** Emptied at the close, so that a task that waits in the scheduler does not keep the stream in memory. */
   readonly #open: { stream: WatchStream | undefined } = { stream: this };
@@ -118,6 +112,11 @@ export class WatchStream {
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
   }
 
+  /** Whether the client has yet to read earlier responses. */
+  get isBlocked(): boolean {
+    return this.#isSendBufferFull || this.#deferred !== undefined;
+  }
+
   // ── requests ──
 
   /**
@@ -132,16 +131,20 @@ export class WatchStream {
     shared.requestsOverBudget = scheduler.isSpent() ? shared.requestsOverBudget + 1 : 0;
     if (shared.requestsOverBudget < requestsOverBudgetMax || this.#isThrottled) return;
     this.#isThrottled = true;
-    this.#incoming.pause();
+    this.#adjustReading();
     void scheduler.pauseInOrder('watchRequests').then(() => {
       shared.requestsOverBudget = 0;
       this.#isThrottled = false;
-      this.#resumeRequests();
+      this.#adjustReading();
     });
   }
 
-  #resumeRequests(): void {
-    if (!this.#isThrottled && !this.isBlocked && !this.isClosed) this.#incoming.resume();
+  #adjustReading(): void {
+    const pause = this.#isThrottled || this.isBlocked;
+    if (this.isClosed || pause === this.#isReadingPaused) return;
+    this.#isReadingPaused = pause;
+    if (pause) this.#incoming.pause();
+    else this.#incoming.resume();
   }
 
   #handle(bytes: Uint8Array): void {
@@ -190,7 +193,7 @@ export class WatchStream {
       return;
     }
     const { progressNotify, fragment } = message;
-    entry = { id, idField: watchIdField(id), watcher, progressNotify, fragment, quiet: true };
+    entry = { id, idField: watchIdField(id), watcher, progressNotify, fragment, isIdle: true };
     this.watchers.live.set(id, entry);
     this.#progress.onWatcherAdded(entry);
     // The hub wakes a watcher only for new events. One that starts in the past lags from the beginning.
@@ -222,7 +225,8 @@ export class WatchStream {
   #sendCreated(spec: WatchSpec, requestedId: bigint): bigint {
     const { hub } = this.#member;
     const id = requestedId === 0n ? this.watchers.allocateId() : requestedId;
-    this.#progress.onCreateRequest();
+    // This response may carry the store's revision, so no later progress response may have a lower one (W10).
+    this.#progress.requireCurrentRevision();
     this.send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
     return id;
   }
@@ -283,8 +287,8 @@ export class WatchStream {
   /** The hub calls this while the node applies entries, so it only queues the watcher for sending. */
   #wake(entry: StreamWatcher | undefined): void {
     if (entry === undefined || this.isClosed) return;
-    if (this.watchers.lagging.isEmpty && !this.isBlocked) this.scheduleSend();
     this.watchers.lagging.add(entry);
+    if (!this.isBlocked) this.scheduleSend();
   }
 
   scheduleSend(): void {
@@ -335,7 +339,7 @@ export class WatchStream {
       this.#sendLarge(entry, buildLargeWatchResponses(frame, pulled.steps, bytesMax));
       return;
     }
-    entry.quiet = false;
+    this.#progress.onEventsSent(entry);
     const encoded = this.#shared.events.encode(pulled.events);
     if (bytesMax === undefined) this.#responses.add(frame, encoded);
     else this.#responses.addFragmented(frame, encoded, bytesMax);
@@ -348,15 +352,13 @@ export class WatchStream {
     this.#flush();
     const deferred: Uint8Array[] = [];
     this.#deferred = deferred;
-    this.isBlocked = true;
-    this.#incoming.pause();
+    this.#adjustReading();
     sendLargeResponses(responses, this.#outgoing, this.#member.scheduler, this.#ctx.peer, () => this.isClosed).then(
       (sent) => {
-        if (sent > 0) entry.quiet = false;
+        if (sent > 0) this.#progress.onEventsSent(entry);
         this.#deferred = undefined;
-        // These writes may fill the send buffer. The next write then notices that, and blocks the stream again.
-        for (const response of deferred) this.#outgoing.write(response);
-        this.#unblock();
+        for (const response of deferred) this.#applyBackpressure(this.#outgoing.write(response));
+        this.#resumeIfUnblocked();
       },
     );
   }
@@ -377,20 +379,18 @@ export class WatchStream {
   }
 
   #applyBackpressure(isWritable: boolean): void {
-    if (isWritable || this.isBlocked) return;
-    // The client is slow. Until it has caught up, no events are pulled and no requests are read.
-    this.isBlocked = true;
-    this.#incoming.pause();
+    if (isWritable || this.#isSendBufferFull) return;
+    this.#isSendBufferFull = true;
+    this.#adjustReading();
     this.#outgoing.whenWritable().then(() => {
-      const isSendingLarge = this.#deferred !== undefined;
-      if (!isSendingLarge) this.#unblock();
+      this.#isSendBufferFull = false;
+      this.#resumeIfUnblocked();
     });
   }
 
-  #unblock(): void {
-    this.isBlocked = false;
-    this.#resumeRequests();
-    this.scheduleSend();
+  #resumeIfUnblocked(): void {
+    this.#adjustReading();
+    if (!this.isBlocked) this.scheduleSend();
   }
 
   // ── closing ──

@@ -2,7 +2,9 @@
 
 import { type Linked, LinkedQueue } from '../../../base/collections/linked-queue.ts';
 import type { Watcher } from '../../../core/state/watch/watcher.ts';
+import type { Sparse } from '../wire/codec.ts';
 import type { FieldBytes } from '../wire/encode/watch-responses.ts';
+import type { WatchResponse } from '../wire/messages.ts';
 
 /** The watch id of a rejected creation, or of a progress response for all watchers. */
 export const noWatchId = -1;
@@ -17,7 +19,7 @@ export interface StreamWatcher extends Linked<StreamWatcher> {
   /** Whether the client accepts the events of one revision in several responses. */
   readonly fragment: boolean;
   /** No event was sent since the last periodic progress response was due. */
-  quiet: boolean;
+  isIdle: boolean;
 }
 
 export class StreamWatchers {
@@ -41,4 +43,15 @@ export class StreamWatchers {
     while (this.isTaken(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
+}
+
+/** The parts of `WatchStream` through which progress responses are sent. */
+export interface ProgressStream {
+  readonly watchers: StreamWatchers;
+  /** Whether the client has yet to read earlier responses, so that no events are sent. */
+  readonly isBlocked: boolean;
+  readonly isClosed: boolean;
+  send(response: Sparse<WatchResponse>): void;
+  /** Sends the events that are due, and then calls `sendIfRequested`. */
+  scheduleSend(): void;
 }

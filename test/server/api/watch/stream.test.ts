@@ -315,6 +315,22 @@ test('W2: a watcher that resumes further ahead during the barrier for progress n
   expect(client.takeResponses().map(revisionOf)).toEqual([5]);
 });
 
+test('W2: a watcher that starts in the future does not spare a resumed one its barrier', async () => {
+  const server = new Server();
+  const client = new FakeClient(server);
+  client.create('k', { startRevision: 100 });
+  client.requestProgress();
+  await iterations(10);
+  vi.spyOn(server.member, 'barrier').mockImplementation(async () => {
+    for (let count = 0; count < 2; count++) server.put('other');
+  });
+  client.create('k', { startRevision: 4 });
+  client.takeResponses();
+  client.requestProgress();
+  await iterations(10);
+  expect(client.takeResponses().map(revisionOf)).toEqual([3]);
+});
+
 test('W10: periodic progress is not sent to a watcher that starts after it', async () => {
   const server = new Server(5);
   const client = new FakeClient(server);
