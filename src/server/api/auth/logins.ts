@@ -124,8 +124,9 @@ export class Logins {
   #verifyToken(token: string): Caller | 'permissionDenied' | undefined {
     const { users } = this.#member.state;
     if (!this.#signedOut.isEmpty && this.#signedOut.isActive(signedOutId(token))) return undefined;
-    if (this.#jwt === undefined || !isJwt(token)) return this.#tokens.read(users.settings, token);
-    return this.#jwt.read(users, token);
+    // Base64 decoding skips dots, so a simple token with one added would be valid under another `signedOutId`. A token
+    // with a dot is therefore only ever read as a JWT.
+    return isJwt(token) ? this.#jwt?.read(users, token) : this.#tokens.read(users.settings, token);
   }
 
   /** Invalidates the call's token for new calls. Other members learn of it in `syncTokenActivity`. */

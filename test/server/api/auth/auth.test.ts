@@ -175,6 +175,7 @@ test('a token that was signed out is refused in any spelling, also by a member t
   await fetch(`http://127.0.0.1:${port}/console/sign-out`, { method: 'POST', headers: { Authorization: ended.token } });
   const invalid = 'UNAUTHENTICATED: etcdserver: invalid auth token';
   expect([await look(fixture, ended), await look(fixture, { token: `${ended.token}=` })]).toEqual([invalid, invalid]);
+  expect(await look(fixture, { token: `${ended.token}.` })).toBe(invalid);
   const now = vi.spyOn(Date, 'now');
   now.mockReturnValue(Date.now() + 50_000);
   expect([await look(other, ended), await look(fixture, kept)]).toEqual(['ok', 'ok']);
