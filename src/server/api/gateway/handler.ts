@@ -143,7 +143,7 @@ async function renderPage(request: HttpRequest, url: URL | undefined, options: G
     case 'version':
       return isRead ? versionPage : notAllowed;
     case 'state':
-      return isRead ? statePage(request, member, logins) : notAllowed;
+      return isRead ? statePage(request, options) : notAllowed;
     case 'metrics':
       return isRead ? metricsPage(request, options) : notAllowed;
     case 'debug/vars':
@@ -197,8 +197,9 @@ function callContext({ headers, socket }: HttpRequest): CallContext {
 }
 
 /** Requires the root role when authentication is enabled. */
-async function statePage(request: HttpRequest, member: Member, logins: Logins): Promise<Page> {
-  const ctx = callContext(request);
+async function statePage(request: HttpRequest, options: GatewayOptions): Promise<Page> {
+  const { member, logins } = options;
+  const ctx = { ...callContext(request), certificateName: usableCertificate(request, options) };
   const authError = authenticate(member, logins, ctx, 'root');
   if (authError !== undefined) return errorPage(rpcError(authError));
   await member.whenFullyApplied();

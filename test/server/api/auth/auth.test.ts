@@ -1,6 +1,8 @@
 /** Tests logins and the effect of auth changes on open streams. `permissions.test.ts` covers every method. */
 
 import { createSecretKey } from 'node:crypto';
+import { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
@@ -8,6 +10,7 @@ import { Scheduler } from '../../../../src/platform/scheduler.ts';
 import { Logins } from '../../../../src/server/api/auth/logins.ts';
 import type { CallContext } from '../../../../src/server/api/call-context.ts';
 import { encodeLocalReport } from '../../../../src/server/api/cluster/look.ts';
+import { createHttpHandler } from '../../../../src/server/api/gateway/handler.ts';
 import { wireType } from '../../../../src/server/api/wire/codec.ts';
 import { UnavailableError } from '../../../../src/server/api/wire/errors.ts';
 import { type Int, toNumber } from '../../../../src/server/api/wire/int64.ts';
@@ -284,6 +287,20 @@ describe('a login', () => {
     expect([await state({}), await state({ Authorization: token })]).toEqual([400, 403]);
     expect(await state({ Authorization: (await authenticate('root')).token })).toBe(200);
   });
+});
+
+test.each([
+  ['root', 200],
+  ['ann', 403],
+])('/state identifies %s by a trusted certificate', async (name, status) => {
+  const { member, metrics } = fixture;
+  const accessRules = { hosts: undefined, origins: undefined, trustsCertificates: true };
+  const handle = createHttpHandler({ member, metrics, logins, accessRules, onBug: () => {} });
+  const certificate = { authorized: true, encrypted: true, getPeerCertificate: () => ({ subject: { CN: name } }) };
+  const socket = Object.assign(new TLSSocket(new Socket()), certificate);
+  const response = { writeHead: vi.fn(), end: () => {} };
+  handle({ method: 'GET', url: '/state', headers: {}, socket, resume: () => {} }, response, { tryReserve: () => true });
+  await expect.poll(() => response.writeHead.mock.lastCall?.[0]).toBe(status);
 });
 
 describe('the metrics', () => {
