@@ -212,7 +212,7 @@ export class CatchUp {
     const startMs = this.#member.clock.nowMs();
     const finish = (isReached: boolean): void => {
       this.#isBarrierPending = false;
-      if (this.#state === 'outOfSpace') return;
+      if (this.#state === 'outOfSpace' || this.#member.suspendReason === 'corrupt') return;
       // The timeout is suspended while the member applies a long command, so a barrier can also succeed late.
       if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) this.#enter('current');
     };

@@ -195,6 +195,14 @@ test('D6: a corrupt member does not hide its error behind catching up', async ()
   expect([member.catchUp.phase, await member.after(10_000)]).toEqual(['isolated', 'isolated']);
 });
 
+test('D6: a barrier that completes does not make a corrupt member current', async () => {
+  const member = started({ lagMs: 300, suspendReason: 'corrupt' });
+  const phases: CatchUpPhase[] = [];
+  member.catchUp.onChange(() => phases.push(member.catchUp.phase));
+  await member.after(1_000);
+  expect(phases).toEqual(['isolated']);
+});
+
 test('the hung disk of a third member does not keep one from catching up', async () => {
   const member = Object.assign(await running(), {
     isCutOff: true,
