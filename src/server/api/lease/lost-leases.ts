@@ -227,6 +227,8 @@ class Pinger {
   async #checkTcp(ping: ClientPing, { ports }: ConnectionLiveness): Promise<void> {
     ping.tcpCheckStarted = true;
     const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
+    // The client may have responded or closed the connection during the check.
+    if (ping.state !== 'unknown') return;
     ping.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
   }
 }

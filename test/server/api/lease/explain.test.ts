@@ -198,6 +198,31 @@ test.each([
   expect(lost.get(1n)?.ping.heardMs).toBe(48_000);
 });
 
+test('a client that responds during the TCP check stays responsive', async () => {
+  let nowMs = 50_000;
+  const [member, liveness] = [new FakeMember(), new FakeConnection()];
+  const clock = { ...member.clock, nowMs: () => nowMs };
+  const check = Promise.withResolvers<boolean>();
+  const lost = new LostLeases(
+    member.leaseHistory,
+    member.leaseCallers,
+    clock,
+    () => check.promise,
+    () => false,
+  );
+  member.apply({ type: 'grant', id: 1n, ttlMs: 2_000 });
+  member.leaseCallers.recordRenewal(0, 1, { address: 'c:1', user: '', liveness, isGrant: false }, nowMs);
+  expire(member, 1n);
+  lost.poll();
+  nowMs += 1_000;
+  lost.poll();
+  liveness.lastReceivedMs = nowMs;
+  lost.poll();
+  check.resolve(true);
+  await new Promise(setImmediate);
+  expect(lost.get(1n)?.ping.state).toBe('responsive');
+});
+
 test('in a mass expiry, the most recent leases are retained, and each renewed one is reported or counted', () => {
   const { clock } = new FakeMember();
   const [history, callers] = [new LeaseHistory(), new LeaseCallers()];
