@@ -166,10 +166,13 @@ export function kvService(api: Api): ServiceMethods {
         ttlMs: Math.max(toNumber(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
-      const response = await runTxn(parseTxn(flatTxnRequest.decode(txn), ctx), newLeases, ctx, requestBytes);
+      const parsed = parseTxn(flatTxnRequest.decode(txn), ctx);
+      const response = await runTxn(parsed, newLeases, ctx, requestBytes);
+      // A read grants nothing, and is not rejected if it names the lease of another client.
+      if (!shortcut || (parsed instanceof Promise ? await parsed : parsed).readOnly) return response;
       // LeaseGrant records its client for Lease/Explain, so a shortcut does that too, for each lease that now exists.
       for (const { id } of newLeases) {
-        if (shortcut && member.state.lessor.slotOf(id) >= 0) {
+        if (member.state.lessor.slotOf(id) >= 0) {
           member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
         }
       }

@@ -256,3 +256,11 @@ test('in a mass expiry, the most recent leases are retained, and each renewed on
   history.recordRevocation(BigInt(count), 2_000, { cause: 'revoked', keyCount: 0, revision: 0 }, count + 1, 0);
   expect(addressOf(count)).toBeUndefined();
 });
+
+test('a txn that only reads does not count as the grant of an existing lease', async () => {
+  fixture.member.apply({ type: 'grant', id: 5n, ttlMs: 9_000 });
+  const recordGrant = vi.spyOn(fixture.member.leaseCallers, 'recordGrant');
+  const request = wire.LeasedTxnRequest.encode({ txn: {}, leases: [{ id: 5, ttlMs: 9_000 }], shortcut: true });
+  expect(await client.raw('/leasehold.v1.KV/Txn', request)).toBeInstanceOf(Uint8Array);
+  expect(recordGrant).not.toHaveBeenCalled();
+});
