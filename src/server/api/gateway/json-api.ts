@@ -13,7 +13,7 @@
  *     setPaused(on)    stops reading for a method that is busy
  */
 
-import { assert } from '../../../base/assert.ts';
+import { assert, unreachable } from '../../../base/assert.ts';
 import { jsonBytesPerMessageByteMax, responsePartBytes } from '../../../base/limits.ts';
 import type { Scheduler } from '../../../platform/scheduler.ts';
 import {
@@ -100,7 +100,7 @@ export class JsonApi {
     });
     // An invalid or expired `grpc-timeout` header has already ended the call.
     if (call.hasEnded) request.resume();
-    else if (route.method?.kind === 'bidi') new BidiInput(route.method.call, call, body, this.#options.onBug).start();
+    else if (route.method?.kind === 'bidi') new BidiInput(route.method.call, call, body, this.#options).start();
     else this.#serveSingleRequest(route.method, call, body);
   }
 
@@ -137,7 +137,7 @@ export class JsonApi {
     } else if (method === undefined) {
       call.reject(new RpcError('Unimplemented', `The server does not implement the method ${call.route.name}`));
     } else if (message.length > messageBytesMax) {
-      call.reject(new RpcError('ResourceExhausted', `${tooLargeText} (${message.length} vs. ${messageBytesMax})`));
+      call.reject(tooLargeError(message, messageBytesMax));
     } else if (method.kind === 'serverStream') {
       method.call(message, call, call);
     } else {
@@ -171,7 +171,7 @@ class BidiInput {
   readonly #method: BidiStream;
   readonly #call: HttpCall;
   readonly #body: JsonBody;
-  readonly #onBug: Api['onBug'];
+  readonly #options: JsonApiOptions;
   /** Undefined until the method is invoked: it calls `listen` before it returns, unless it ends the call. */
   #sink: Sink | undefined;
   /** The method takes no values at the moment. */
@@ -180,11 +180,11 @@ class BidiInput {
   /** No further value is passed on. */
   #isInputClosed = false;
 
-  constructor(method: BidiStream, call: HttpCall, body: JsonBody, onBug: Api['onBug']) {
+  constructor(method: BidiStream, call: HttpCall, body: JsonBody, options: JsonApiOptions) {
     this.#method = method;
     this.#call = call;
     this.#body = body;
-    this.#onBug = onBug;
+    this.#options = options;
   }
 
   start(): void {
@@ -212,7 +212,7 @@ class BidiInput {
       // Values would pile up while the method is paused, so reading stops. After the end, input is read and dropped.
       call.upload.setPaused(this.#isPaused && !this.#isInputClosed && !call.hasEnded);
     } catch (error) {
-      call.fail(toRpcError(error, this.#onBug));
+      call.fail(toRpcError(error, this.#options.onBug));
     }
   }
 
@@ -231,6 +231,10 @@ class BidiInput {
       if (isFirst) this.#call.reject(message);
       else if (next.type === 'tooLong') this.#call.fail(message);
       this.#closeInput();
+      return;
+    }
+    if (message.length > this.#options.messageBytesMax) {
+      this.#call.fail(tooLargeError(message, this.#options.messageBytesMax));
       return;
     }
     if (isFirst) this.#invoke();
@@ -261,6 +265,10 @@ class BidiInput {
   }
 }
 
+function tooLargeError(message: Uint8Array, bytesMax: number): RpcError {
+  return new RpcError('ResourceExhausted', `${tooLargeText} (${message.length} vs. ${bytesMax})`);
+}
+
 /** *Plain* requests are those of HTTP locks, which people write by hand. They get stricter checks (json/plain.ts). */
 function toProtobuf(route: Route, next: Parsed, badJsonCode: CodeName): Uint8Array | RpcError {
   switch (next.type) {
@@ -281,5 +289,7 @@ function toProtobuf(route: Route, next: Parsed, badJsonCode: CodeName): Uint8Arr
         if (error instanceof RpcError) return error;
         throw error;
       }
+    default:
+      return unreachable(next);
   }
 }

@@ -1,5 +1,6 @@
 /** Tests watch and keep-alive streams over HTTP/1.1: one line and one chunk per message, termination, and cleanup. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { receiveSlackBytes } from '../../../../src/base/limits.ts';
 import { JsonBody } from '../../../../src/server/api/gateway/json/body.ts';
 import { Fixture, type FixtureOptions, until } from '../wire-client.ts';
 import { base64, HttpStream, httpRequest } from './http-client.ts';
@@ -53,6 +54,13 @@ test('a watch sends one chunk per line and stays open after the request body end
   expect(watch.closed).toBe(false);
   watch.destroy();
   await until(() => fixture.member.hub.count === 0, 'the watcher is gone');
+});
+
+test('a request that exceeds the limit on messages fails its stream', async () => {
+  const key = Buffer.alloc(fixture.member.options.maxRequestBytes + receiveSlackBytes).toString('base64');
+  const watch = HttpStream.post(fixture.port, '/v3/watch', `{"create_request":{"key":"${key}"}}`);
+  onTestFinished(() => watch.destroy());
+  await expect.poll(() => watch.received).toContain('larger than max');
 });
 
 test('one body may hold many requests, and invalid JSON after them is ignored', async () => {
