@@ -27,6 +27,10 @@ export class Appender {
     this.file = { number: 0, firstKey: new Uint8Array(firstKey), length: 0, liveBytes: 0, sweptListCount: 0 };
   }
 
+  get isCreated(): boolean {
+    return this.#handle !== undefined;
+  }
+
   /**
    * Durably appends the run, unless it is empty. If the file cannot be opened, the run is unchanged and the call can be
    * retried.

@@ -65,6 +65,19 @@ export interface BackendOwner {
   onDamage(description: string): void;
 }
 
+/** How one batch changes a file. It has swept nothing from a file that has only grown. */
+interface FileChange {
+  readonly swept: SweptList;
+  sweptBytes: number;
+}
+
+/** What `write` collects from a batch for its commit. */
+interface PendingCommit {
+  readonly changes: Map<VersionFile, FileChange>;
+  readonly levelOps: BackendOp[];
+  readonly pauses: PauseCounter;
+}
+
 export class VersionFiles {
   readonly #level: LevelStore;
   readonly #retired: RetiredFiles;
@@ -110,43 +123,78 @@ export class VersionFiles {
    * changes. The batch's new versions must be in ascending order, and above all earlier ones.
    */
   async write(ops: BackendOps): Promise<void> {
-    /** The changed files, with the versions swept from each. */
-    const changes = new Map<VersionFile, SweptList>();
-    const levelOps: BackendOp[] = [];
-    const pauses = new PauseCounter(opsPerStep);
-    // 1. Append the new versions to files, note the swept ones, and collect everything else for LevelDB.
+    const pending: PendingCommit = { changes: new Map(), levelOps: [], pauses: new PauseCounter(opsPerStep) };
+    await this.#appendAndCollect(ops, pending);
+    await this.#updateCatalog(pending);
+    // The open file may have no live version left either.
+    if (this.#appender?.file.liveBytes === 0) await this.endFile();
+    const emptied = [...pending.changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
+    if (emptied.length > 0) this.#files = this.#files.filter(({ liveBytes }) => liveBytes > 0);
+    await this.#commit(emptied, pending.levelOps);
+  }
+
+  /** Appends the new versions to files and syncs them. Every other operation is only collected in `pending`. */
+  async #appendAndCollect(ops: BackendOps, pending: PendingCommit): Promise<void> {
+    const run = this.#run;
     for (const op of ops.packed?.() ?? ops) {
       const isPack = op instanceof RecordPack;
       if (isPack || (isVersion(op) && isPut(op))) {
-        // New versions. A run never spans two files, so its file is chosen when it starts.
-        const startsRun = this.#run.recordBytes === 0;
-        if (startsRun) markChanged(changes, this.#ensureFile(isPack ? firstPackKey(op) : op.key));
-        this.#run.add(op);
-        if (this.#run.isFull) await this.#writeRun();
+        if (run.recordBytes === 0) this.#beginRun(isPack ? firstPackKey(op) : op.key, pending);
+        run.add(op);
+        if (run.isFull) await this.#writeRun();
       } else if (isVersion(op)) {
-        // The deletion of a swept version.
-        const wasInFile = this.#sweep(op, changes);
-        if (!wasInFile) levelOps.push(op);
+        this.#collectSweep(op, pending);
       } else {
-        levelOps.push(op);
+        pending.levelOps.push(op);
       }
-      if (pauses.due(isPack ? op.count / packedVersionsPerOp : 1)) await this.#level.scheduler.pause();
+      if (pending.pauses.due(isPack ? op.count / packedVersionsPerOp : 1)) await this.#level.scheduler.pause();
     }
     await this.#writeRun();
-    // 2. Update the catalog's records of the changed files, except for the empty ones, whose records step 3 removes.
-    // `liveBytes` is exact only now, because a swept version may have been in the run that was not yet written.
-    for (const [file, { positions }] of changes) {
+  }
+
+  /** Chooses the one file that takes the whole next run, whose first version has `key`: the open file or a new one. */
+  #beginRun(key: Uint8Array, pending: PendingCommit): void {
+    const last = this.#files.at(-1);
+    assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions must ascend');
+    if (this.#appender === undefined) {
+      this.#appender = this.#newAppender(key);
+      this.#files.push(this.#appender.file);
+    }
+    markChanged(this.#appender.file, pending);
+  }
+
+  /** Appends and syncs `#run`, which empties it and raises the file's `length` and `liveBytes`. Closes a full file. */
+  async #writeRun(): Promise<void> {
+    const appender = this.#appender;
+    if (appender === undefined) return;
+    await withDescriptorRetry(() => appender.write(this.#run));
+    if (appender.file.length >= this.#fileBytes) await this.endFile();
+  }
+
+  #collectSweep(op: BackendOp, pending: PendingCommit): void {
+    const file = findFile(this.#files, op.key);
+    if (file === undefined) {
+      // A backend of an older format has its versions in LevelDB, where they stay until they are swept.
+      pending.levelOps.push(op);
+      return;
+    }
+    assert(op.freedBytes !== undefined, 'backend: the deletion of a version must include its size');
+    const change = markChanged(file, pending);
+    change.swept.add(op.key);
+    change.sweptBytes += op.freedBytes;
+  }
+
+  /** Subtracts the swept versions, and adds the catalog's records of the changed files that are not empty then. */
+  async #updateCatalog({ changes, levelOps, pauses }: PendingCommit): Promise<void> {
+    for (const [file, { swept, sweptBytes }] of changes) {
+      file.liveBytes -= sweptBytes;
       assert(file.liveBytes >= 0, 'K6: a version must be swept only once');
       if (file.liveBytes === 0) continue;
+      const { positions } = swept;
       if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.sweptListCount++, positions));
       levelOps.push(encodeFileRecord(file));
       if (pauses.due()) await this.#level.scheduler.pause();
     }
-    // 3. Commit, and remove the files that have no live version left. The open file may be one of them.
-    if (this.#appender?.file.liveBytes === 0) await this.endFile();
-    const emptied = [...changes.keys()].filter(({ liveBytes }) => liveBytes === 0);
-    if (emptied.length > 0) this.#files = this.#files.filter(({ liveBytes }) => liveBytes > 0);
-    await this.#commit(emptied, levelOps);
   }
 
   /** Makes the following merges reclaim all versions swept so far. Closes the open file, which no merge takes. */
@@ -173,17 +221,17 @@ export class VersionFiles {
     const group = chooseMerge(this.#files, rules);
     const [first] = group;
     if (first === undefined || !(await this.#hasSpaceFor(group))) return false;
-    const merged = new Appender(this.#level, () => ++this.#lastNumber, first.firstKey);
+    const merged = this.#newAppender(first.firstKey);
     try {
-      await this.#copy(group, merged).finally(() => merged.close());
-    } catch (error) {
-      // Delete the partial output now. It has no readers, and the next write may need the space.
-      if (merged.file.number > 0) this.#retired.remove(merged.file.number);
-      await this.#retired.settled();
-      if (error instanceof VersionFileError) {
-        owner.onDamage(error.message);
+      const damage = await this.#copy(group, merged).finally(() => merged.close());
+      if (damage !== undefined) {
+        this.#damaged.add(damage.file);
+        await this.#discard(merged);
+        owner.onDamage(damage.description);
         return true;
       }
+    } catch (error) {
+      await this.#discard(merged);
       if (!isNoSpace(error) && !isOutOfDescriptors(error)) throw error;
       this.#nextMergeMs = performance.now() + mergeRetryMs;
       return false;
@@ -201,33 +249,9 @@ export class VersionFiles {
     this.#appender = undefined;
   }
 
-  /** Returns the file that takes the next run, whose first version has `key`. Starts a file if none is open. */
-  #ensureFile(key: Uint8Array): VersionFile {
-    const last = this.#files.at(-1);
-    assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions must ascend');
-    if (this.#appender === undefined) {
-      this.#appender = new Appender(this.#level, () => ++this.#lastNumber, key);
-      this.#files.push(this.#appender.file);
-    }
-    return this.#appender.file;
-  }
-
-  /** Appends and syncs `#run`, which empties it and raises the file's `length` and `liveBytes`. Closes a full file. */
-  async #writeRun(): Promise<void> {
-    const appender = this.#appender;
-    if (appender === undefined) return;
-    await withDescriptorRetry(() => appender.write(this.#run));
-    if (appender.file.length >= this.#fileBytes) await this.endFile();
-  }
-
-  /** Marks a version as swept. Returns false if it predates the first file, and so is stored in LevelDB. */
-  #sweep({ key, freedBytes }: BackendOp, changes: Map<VersionFile, SweptList>): boolean {
-    const file = findFile(this.#files, key);
-    if (file === undefined) return false;
-    assert(freedBytes !== undefined, 'backend: the deletion of a version must include its size');
-    file.liveBytes -= freedBytes;
-    markChanged(changes, file).add(key);
-    return true;
+  /** The file is created, and takes the next free number, only at its first write. */
+  #newAppender(firstKey: Uint8Array): Appender {
+    return new Appender(this.#level, () => ++this.#lastNumber, firstKey);
   }
 
   async #hasSpaceFor(group: readonly VersionFile[]): Promise<boolean> {
@@ -239,8 +263,17 @@ export class VersionFiles {
     return space === undefined || space.freeBytes >= neededBytes;
   }
 
-  /** Appends the live versions of `group` to `to`, and checks their total size against the catalog. */
-  async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {
+  /** Deletes the partial output of a merge at once. It has no readers, and the next write may need the space. */
+  async #discard(merged: Appender): Promise<void> {
+    if (merged.isCreated) this.#retired.remove(merged.file.number);
+    await this.#retired.settled();
+  }
+
+  /** Appends the live versions of `group` to `to`. Stops at a file that is unreadable or differs from the catalog. */
+  async #copy(
+    group: readonly VersionFile[],
+    to: Appender,
+  ): Promise<{ file: VersionFile; description: string } | undefined> {
     const run = new RunWriter();
     let liveBytes = 0;
     for (const file of group) {
@@ -253,16 +286,17 @@ export class VersionFiles {
           for (const pack of chunk) run.add(pack);
           if (run.isFull) await to.write(run);
         }
-        liveBytes += file.liveBytes;
-        if (to.file.liveBytes + run.recordBytes !== liveBytes) {
-          throw new VersionFileError(`${fileName(file.number)}: it does not match the catalog`);
-        }
       } catch (error) {
-        if (error instanceof VersionFileError) this.#damaged.add(file);
+        if (error instanceof VersionFileError) return { file, description: error.message };
         throw error;
+      }
+      liveBytes += file.liveBytes;
+      if (to.file.liveBytes + run.recordBytes !== liveBytes) {
+        return { file, description: `${fileName(file.number)}: it does not match the catalog` };
       }
     }
     await to.write(run);
+    return undefined;
   }
 
   /** Removes the `obsolete` files from the catalog and applies `ops`, in one LevelDB batch. */
@@ -289,11 +323,10 @@ function isPut(op: BackendOp): op is BackendRecord {
   return op.value !== undefined;
 }
 
-/** Adds the file to `changes`, and returns its list of swept versions, which stays empty if it has only grown. */
-function markChanged(changes: Map<VersionFile, SweptList>, file: VersionFile): SweptList {
-  const swept = changes.get(file) ?? new SweptList();
-  changes.set(file, swept);
-  return swept;
+function markChanged(file: VersionFile, { changes }: PendingCommit): FileChange {
+  const change = changes.get(file) ?? { swept: new SweptList(), sweptBytes: 0 };
+  changes.set(file, change);
+  return change;
 }
 
 /** Finds the last file that begins at or below a version's key, by binary search. */
