@@ -1,10 +1,7 @@
 /**
  * Finds damage in an open data directory, and repairs it from the state in memory (docs/decisions/0052). `SelfRepair`,
  * in the server, decides when. The small files (IDENTITY, MEMBERS and the others in `datadir/paths.ts`) are replaced
- * one by one. Any damage to the WAL or the backend is repaired by writing the next generation, while the member serves:
- * 1. `#pauseBackend` takes a snapshot of the state, and holds back the writes to the backend.
- * 2. `#stageBackend` writes that snapshot as a new backend.
- * 3. `MemberStorage.replaceDamaged` copies the later log entries, and commits by replacing IDENTITY.
+ * one by one. A damaged WAL or backend is replaced by a new generation while the member serves (`Generations.repair`).
  *
  * Until then, the snapshots for peers and backups come from memory too, so this class also opens those.
  *
@@ -21,9 +18,11 @@ import type { StateMachine } from '../core/state/state-machine.ts';
 import type { RecordOrPack } from '../core/store/backend.ts';
 import { recordsByteLength } from '../core/store/records/contiguous-record.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
+import type { Damage } from './damage.ts';
 import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
 import { makeDirectory, pathExists } from './fs/durable.ts';
 import { measureSpace } from './fs/space.ts';
+import type { RepairSource } from './generations.ts';
 import { scrubBackend } from './scrub/backend.ts';
 import { ScrubReader } from './scrub/reader.ts';
 import { findDamagedFiles, type SmallFile } from './scrub/small-files.ts';
@@ -34,8 +33,6 @@ import type { MemberStorage } from './storage.ts';
 
 const chunksPerStep = 4;
 const pollMs = 5;
-/** How long a repair waits for the backend to catch up with the state. It normally does so every second. */
-const catchUpMsMax = 10_000;
 
 /** Callbacks to the running member. */
 export interface RepairCallbacks {
@@ -52,31 +49,44 @@ export class DiskRepair {
   /** Progress of the current repair. */
   writtenBytes = 0;
   readonly #storage: MemberStorage;
+  readonly #damage: Damage;
   readonly #paths: DataPaths;
   readonly #smallFiles: readonly SmallFile[];
 
   constructor(storage: MemberStorage, paths: DataPaths, smallFiles: readonly SmallFile[]) {
     this.#storage = storage;
+    this.#damage = storage.damage;
     this.#paths = paths;
     this.#smallFiles = smallFiles;
-    storage.onDamage = (description) => this.callbacks.onDamage(description);
+    storage.damage.onFound = (description) => this.callbacks.onDamage(description);
   }
 
   /** Describes damage that is not repaired yet. */
   get damage(): string | undefined {
-    return this.#storage.current.damage ?? this.#storage.smallFileDamage;
+    return this.#damage.description;
   }
 
   /** Whether `damage` is only a write that found the disk full, so that no data is at risk. */
   get isOnlyDiskFull(): boolean {
-    return this.#storage.current.isOnlyDiskFull === true && this.#storage.smallFileDamage === undefined;
+    return this.#damage.isOnlyDiskFull;
   }
 
-  /**
-   * Checks cheaply whether IDENTITY, the WAL or the backend has been deleted. Returns true if the caller should start a
-   * `scrub`, which then reports the damage. If damage is known already, the repair that follows needs no scrub.
-   */
+  /** Checks cheaply whether files have been deleted. Returns true if a `scrub` is needed to report that. */
   async checkForMissingFiles(): Promise<boolean> {
+    const { current } = this.#storage;
+    const missing = await this.#findMissingFile();
+    // A generation that has been replaced during the check is removed on purpose.
+    if (missing === undefined || current !== this.#storage.current) return false;
+    if (this.#damage.description === undefined) return true;
+    // A repair is pending already, but after a full disk it assumes that no data is at risk.
+    if (this.#damage.isOnlyDiskFull) {
+      this.#damage.reportGeneration(current, `${current.backend.directory}: ${missing} is missing`);
+    }
+    return false;
+  }
+
+  /** Looks for IDENTITY, and for one file each of the WAL and the backend. */
+  async #findMissingFile(): Promise<string | undefined> {
     const { member } = this.#paths;
     const { current, identity } = this.#storage;
     const paths = [
@@ -85,26 +95,15 @@ export class DiskRepair {
       join(generationPaths(member, identity.generation).backend, 'CURRENT'),
     ];
     const found = await Promise.all(paths.map(pathExists));
-    const missing = paths.find((_, index) => !found[index]);
-    // A generation that has been replaced during the check is removed on purpose.
-    const isReplaced = current !== this.#storage.current;
-    if (missing === undefined || isReplaced) return false;
-    if (this.isOnlyDiskFull) {
-      // `scrub` skips a generation that has found the disk full, so the loss is reported here. The backend's callback
-      // marks the whole generation as damaged, whichever file is missing.
-      current.backend.owner.onDamage(`${missing} is missing`);
-    }
-    return this.damage === undefined;
+    return paths.find((_, index) => !found[index]);
   }
 
   /** Reads and verifies all files, and reports damage to `callbacks.onDamage`. Rejects on any other error. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // A repair could rewrite a small file between this read and the report. So none is checked while one is pending.
-    const isRepairPending = this.#storage.smallFileDamage !== undefined;
-    const first = isRepairPending ? undefined : (await findDamagedFiles(this.#smallFiles))[0];
-    if (first !== undefined) {
-      this.#storage.smallFileDamage = first.description;
-      this.callbacks.onDamage(first.description);
+    if (!this.#damage.affectsSmallFile) {
+      const [first] = await findDamagedFiles(this.#smallFiles);
+      if (first !== undefined) this.#damage.reportSmallFile(first.description);
     }
     const { current, identity } = this.#storage;
     const isObsolete = (): boolean => current !== this.#storage.current || current.damage !== undefined;
@@ -125,15 +124,20 @@ export class DiskRepair {
     this.writtenBytes = 0;
     await this.#restoreDirectories();
     for (const { file } of await findDamagedFiles(this.#smallFiles)) await file.rewrite();
-    this.#storage.smallFileDamage = undefined;
-    if (this.#storage.current.damage === undefined) return;
+    this.#damage.onSmallFilesRepaired();
+    if (!this.#damage.affectsGeneration) return;
     const machine = this.#requireState();
     // The new backend needs at most `sizeBytes`, the size counted against the quota. The new WAL needs a segment and
     // its spare.
     await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
     const release = await this.#storage.stage.reserve();
     if (release === undefined) throw new Error('a snapshot is arriving, which will replace the damaged files');
-    await this.#replaceGeneration(machine).finally(release);
+    const source: RepairSource = {
+      machine,
+      writeToStage: (snapshot, stage) => this.#writeToStage(snapshot, stage, machine),
+      throwIfCancelled: () => this.#assertStillValid(machine),
+    };
+    await this.#storage.repairGeneration(source).finally(release);
   }
 
   /** Opens a snapshot for a peer, from disk or, if the disk is damaged, from memory. */
@@ -166,8 +170,8 @@ export class DiskRepair {
     if (!(await pathExists(root))) throw new Error(`${root} does not exist; put it back or create it`);
     await this.#storage.assertOwned();
     // The damaged WAL takes writes until the commit, so it needs its directory too.
-    if (this.#storage.current.damage === undefined) await makeDirectory(member);
-    else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
+    const { log } = generationPaths(member, this.#storage.identity.generation);
+    await makeDirectory(this.#damage.affectsGeneration ? log : member);
   }
 
   /**
@@ -176,57 +180,14 @@ export class DiskRepair {
    */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
-    const keptFreeBytes = this.isOnlyDiskFull ? walSegmentBytes : reserveBytes;
+    const keptFreeBytes = this.#damage.isOnlyDiskFull ? walSegmentBytes : reserveBytes;
     const missingMiB = Math.ceil((bytes + keptFreeBytes - freeBytes) / 2 ** 20);
     if (missingMiB > 0) {
       throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
     }
   }
 
-  async #replaceGeneration(machine: StateMachine): Promise<void> {
-    const storage = this.#storage;
-    const stage = storage.newStage();
-    try {
-      const header = await this.#stageBackend(await this.#pauseBackend(machine), stage, machine);
-      await storage.replaceDamaged(header, stage, () => this.#assertStillValid(machine));
-    } finally {
-      storage.backendWrites.open();
-      await stage.discard();
-    }
-  }
-
-  /**
-   * Takes the snapshot for the new backend, and pauses backend writes. Each write is a *batch* with the changes since
-   * the previous one. If the last batch ended at index 100, the next has the changes from 101 on. It is held back until
-   * the repair ends, and then goes to the new backend, or to the old one after a failure. To fit both, the snapshot
-   * must be at exactly 100. So this waits until the state is *aligned*: it has applied nothing since the last batch.
-   */
-  async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
-    const storage = this.#storage;
-    let snapshot: StateSnapshot | undefined;
-    const takeIfAligned = (): void => {
-      const lastBatchIndex = storage.current.suffix.base;
-      if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== lastBatchIndex) return;
-      snapshot = machine.snapshot();
-      // This holds back the next batch at once. `replaceDamaged` later waits for the one that is being written.
-      void storage.backendWrites.close();
-    };
-    // A busy member is aligned only at the moment when a batch starts. An idle one starts no batch, so it is polled.
-    storage.onBackendWrite = takeIfAligned;
-    try {
-      for (let waitedMs = 0; ; waitedMs += pollMs) {
-        takeIfAligned();
-        if (snapshot !== undefined) return snapshot;
-        this.#assertStillValid(machine);
-        if (waitedMs > catchUpMsMax) throw new Error('earlier writes have not completed; check the disk');
-        await sleep(pollMs);
-      }
-    } finally {
-      storage.onBackendWrite = undefined;
-    }
-  }
-
-  async #stageBackend(snapshot: StateSnapshot, stage: SnapshotStage, machine: StateMachine): Promise<SnapshotHeader> {
+  async #writeToStage(snapshot: StateSnapshot, stage: SnapshotStage, machine: StateMachine): Promise<SnapshotHeader> {
     const { meta, chunks, close } = await openSnapshot(this.#toSource(snapshot));
     const { memberId } = this.#storage.identity;
     // The stage receives the snapshot as if this member had sent it to itself.

@@ -1,10 +1,9 @@
-/**
- * Pauses a writer that has at most one write outstanding. `MemberStorage` uses it to delay writes while a repair
- * replaces the files.
- */
+/** Pauses a writer that has at most one write outstanding, while a repair replaces the files. */
 import { assert } from '../base/assert.ts';
 
 export class WriteGate {
+  /** Called synchronously after a write has started. */
+  onStarted: (() => void) | undefined;
   #isClosed = false;
   #isWriting = false;
   #delayedWrite: (() => void) | undefined;
@@ -21,9 +20,13 @@ export class WriteGate {
   /** Starts the write now, or when the gate opens. Call `finish` when it has completed. */
   start(write: () => void): void {
     assert(this.isIdle, 'writes must not overlap');
-    this.#isWriting = !this.#isClosed;
-    if (this.#isClosed) this.#delayedWrite = write;
-    else write();
+    if (this.#isClosed) {
+      this.#delayedWrite = write;
+      return;
+    }
+    this.#isWriting = true;
+    write();
+    this.onStarted?.();
   }
 
   finish(): void {
@@ -32,9 +35,13 @@ export class WriteGate {
     this.#onIdle = undefined;
   }
 
-  /** Holds back the next write. Resolves when the current one has ended. */
-  async close(): Promise<void> {
+  /** Holds back the next write until `open`. */
+  close(): void {
     this.#isClosed = true;
+  }
+
+  /** Resolves when the write in flight, if any, has finished. */
+  async whenFinished(): Promise<void> {
     if (this.#isWriting) await new Promise<void>((resolve) => (this.#onIdle = resolve));
   }
 

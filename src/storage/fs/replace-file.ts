@@ -17,6 +17,8 @@ import { isNotFoundError } from './errors.ts';
 export interface ReplaceOptions {
   readonly assertOwned?: OwnershipCheck | undefined;
   readonly hook?: StepHook | undefined;
+  /** Called before each attempt to rename. After a later error, the file may hold either text. */
+  readonly beforeRename?: (() => void) | undefined;
 }
 
 /**
@@ -37,6 +39,7 @@ export async function replaceFile(path: string, text: string, options: ReplaceOp
     await removeOtherTempFiles(path, tempPath);
     await assertOwned?.();
     hook('rename');
+    options.beforeRename?.();
     try {
       await renamePath(tempPath, path);
       break;

@@ -7,7 +7,7 @@
  * There is at most one snapshot, which passes through these states. Calls run one at a time, in order.
  * 1. *Incoming*, from `begin` through each `chunk` to `end`. `abort` removes it.
  * 2. *Staged*: it is complete and verified, and the node loads it. `discard` removes it.
- * 3. *Installing*, from `takeStaged` to `finishInstall`, while `MemberStorage` makes it the current generation.
+ * 3. *Installing*, from `takeStaged` to `finishInstall`, while `Generations` makes it the current generation.
  *
  * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */

@@ -6,48 +6,32 @@
  * acknowledged), S5 (growth stops before space runs out), R6 (persist before sending), R13 (no participation after data
  * loss).
  *
- * The *spare* is the next segment, preallocated in the background. A rollover from segment 7 to 8 goes like this:
- * 1. `#ensureSpare` waits for the background work. The spare is then normally segment 8, and otherwise is created now.
+ * A rollover from segment 7 to 8 has three steps:
+ * 1. `SpareSegment.ensure` waits until segment 8 exists. It normally does, as the preallocated *spare*.
  * 2. A synced write seals segment 7.
- * 3. `#switchIfSpare` makes segment 8 the current one, and queues the creation of 9. A synced write adds the group.
- *
- * The spare also reserves disk space. If it cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that
- * the node rejects requests that grow the state. Writes continue until the current segment is full (`reserveBytes`).
- * Copy-on-write file systems (ZFS, and btrfs without `chattr +C` or with a snapshot) reserve nothing, so a full disk
- * fails the next write there.
- *
- *     Creating a segment fails        In the background               In step 1, while a write waits
- *     for lack of space               `spaceLow`, and it is retried   as with any other error
- *     for lack of a file descriptor   it is retried                   it is retried for 10 s, then as any other error
- *     otherwise, with `shouldRetry`   it is retried                   it is retried for as long as that holds
- *     otherwise                       the next write fails            the write fails
+ * 3. Segment 8 becomes the current one, and a synced write adds the group. Segment 9 is prepared in the background.
  */
 
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { statfs } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { walSegmentBytes } from '../../base/limits.ts';
 import type { Index, LogBase, WriteGroup } from '../../core/raft/entry.ts';
 import type { LoadedLog, Wal, WriteCallback } from '../../core/raft/wal.ts';
 import { Scheduler } from '../../platform/scheduler.ts';
-import { type CreateStep, PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
+import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
 import { freshTail, WalTail } from '../format/wal-tail.ts';
 import { isOutOfDescriptors } from '../fs/descriptors.ts';
 import { makeDirectory } from '../fs/durable.ts';
 import { describeReadError, isNoSpace } from '../fs/errors.ts';
 import type { ScrubReader } from '../scrub/reader.ts';
 import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
+import { SerialQueue } from '../serial-queue.ts';
 import { replaySegments } from './open.ts';
 import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
+import { type SpareFile, SpareSegment } from './spare-segment.ts';
 
-/** The delay before the creation of a spare is retried in the background. */
-const SPARE_RETRY_MS = 1_000;
-/** The delay between attempts to create a segment that a write is waiting for. */
-const ROLLOVER_RETRY_MS = 100;
-/** The most of those attempts while no file descriptor is free. */
-const DESCRIPTOR_ATTEMPTS_MAX = 100;
 /** A segment's header takes a sector, and a page is kept for its seal. */
 const HEADER_AND_SEAL_BYTES = SECTOR_BYTES + PAGE_BYTES;
 
@@ -56,11 +40,8 @@ interface WalOwner {
   /** Called before a file is created or removed. Rejects if another process has taken the directory over. */
   assertOwned(): Promise<void>;
   onDamage(description: string): void;
-  /**
-   * Called if a segment cannot be created or removed. If true, the log stays usable, and a creation is retried.
-   * `MemberStorage` returns true while its files are damaged or the disk is full, until a repair takes over.
-   */
-  shouldRetry(error: Error): boolean;
+  /** A segment could not be created or removed. With `retry`, the log stays usable, and a creation is repeated. */
+  onFileError(error: Error): 'retry' | 'fail';
 }
 
 export interface FsWalOptions {
@@ -95,40 +76,45 @@ export interface OpenedFsWal {
   readonly droppedTornGroup: boolean;
 }
 
-interface Spare {
-  readonly segment: number;
-  readonly sizeBytes: number;
-  readonly fd: number;
-}
-
 export class FsWal implements Wal {
   readonly #files: SegmentFiles;
   readonly #tail: WalTail;
-  readonly #onSpaceLow: (() => void) | undefined;
+  readonly #spare: SpareSegment;
+  /** Serializes the creation of spares and the removal of dropped segments. */
+  readonly #background = new SerialQueue();
   /** The current segment. */
   #fd: number;
-  #spare: Spare | undefined;
   #owner: WalOwner | undefined;
   /** The end of the last synced write. `#tail` is ahead of it during a write. */
   #synced: { readonly segment: number; readonly position: number };
   #isWriting = false;
   #failure: Error | undefined;
-  /** Serialized work on files other than the current segment; never rejects. */
-  #background: Promise<void> = Promise.resolve();
-  #isSpareQueued = false;
-  #spaceLow = false;
-  #retryTimer: NodeJS.Timeout | undefined;
   #onWriteDone: (() => void) | undefined;
   #closed = false;
 
-  private constructor(files: SegmentFiles, tail: WalTail, fd: number, spare: Spare | undefined, options: FsWalOptions) {
+  private constructor(
+    files: SegmentFiles,
+    tail: WalTail,
+    fd: number,
+    spare: SpareFile | undefined,
+    options: FsWalOptions,
+  ) {
     this.#files = files;
     this.#tail = tail;
     this.#synced = { segment: tail.segment, position: tail.position };
     this.#fd = fd;
-    this.#spare = spare;
-    this.#onSpaceLow = options.onSpaceLow;
-    this.#queueSpare();
+    this.#spare = new SpareSegment(
+      {
+        files,
+        background: this.#background,
+        nextSegment: () => tail.spare,
+        onSpaceLow: options.onSpaceLow ?? (() => undefined),
+        onFileError: (error) => this.#onFileError(error),
+        fail: (error) => (this.#failure ??= error),
+      },
+      spare,
+    );
+    this.#spare.prepare();
     this.#deleteDropped();
   }
 
@@ -166,12 +152,13 @@ export class FsWal implements Wal {
   }
 
   get sizeBytes(): number {
-    return this.#tail.sizeBytes + (this.#spare?.sizeBytes ?? 0);
+    return this.#tail.sizeBytes + (this.#spare.file?.sizeBytes ?? 0);
   }
 
   /** The preallocated bytes that remain: the rest of the current segment, and the spare without header and seal. */
   get reserveBytes(): number {
-    return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - HEADER_AND_SEAL_BYTES);
+    const spare = this.#spare.file;
+    return this.#tail.freeBytes + (spare === undefined ? 0 : spare.sizeBytes - HEADER_AND_SEAL_BYTES);
   }
 
   /** The segment with the last synced write. */
@@ -181,7 +168,7 @@ export class FsWal implements Wal {
 
   /** The last attempt to create a spare found no space. */
   get spaceLow(): boolean {
-    return this.#spaceLow;
+    return this.#spare.isSpaceLow;
   }
 
   /** The first failed write or sync. The log then takes no more writes (S4). */
@@ -220,8 +207,8 @@ export class FsWal implements Wal {
       const description = await findSegmentDamage(expected, reader, scheduler).catch(describeReadError);
       if (description !== undefined && isInUse()) this.#owner?.onDamage(`${path}: ${description}`);
     };
-    const spare = this.#spare;
-    if (spare !== undefined) await verify(spare.segment, spare.sizeBytes, 'spare', () => this.#spare === spare);
+    const spare = this.#spare.file;
+    if (spare !== undefined) await verify(spare.segment, spare.sizeBytes, 'spare', () => this.#spare.file === spare);
     for (const info of [...this.#tail.segments]) {
       const { segment, position } = this.#synced;
       if (info.number > segment) break;
@@ -234,12 +221,11 @@ export class FsWal implements Wal {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    clearTimeout(this.#retryTimer);
+    this.#spare.stop();
     if (this.#isWriting) await new Promise<void>((resolve) => (this.#onWriteDone = resolve));
-    await this.#background;
+    await this.#background.settled();
     await this.#files.close(this.#fd);
-    if (this.#spare !== undefined) await this.#files.close(this.#spare.fd);
-    this.#spare = undefined;
+    await this.#spare.closeFile();
     await this.#files.closeDirectory();
   }
 
@@ -256,88 +242,34 @@ export class FsWal implements Wal {
       if (error) this.#fail(done, error);
       else this.#runSteps(steps, index + 1, done);
     };
-    if (step.type === 'create') this.#ensureSpare(step).then(() => next(), next);
+    if (step.type === 'create') this.#spare.ensure(step).then(() => next(), next);
     else this.#files.writeSynced(this.#switchIfSpare(step.segment), step.bytes, step.offset, next);
   }
 
   /** Returns the descriptor for a write to `segment`. If that is the spare, it becomes the current segment. */
   #switchIfSpare(segment: number): number {
-    if (this.#spare?.segment === segment) {
+    const spareFd = this.#spare.take(segment);
+    if (spareFd !== undefined) {
       void this.#files.close(this.#fd);
-      this.#fd = this.#spare.fd;
-      this.#spare = undefined;
-      this.#queueSpare();
+      this.#fd = spareFd;
     }
     return this.#fd;
   }
 
-  /**
-   * Makes `#spare` the segment that a rollover needs. Usually it already is, once the background work is done. It is
-   * created here if that has failed, or if the write is too large for a segment of the normal size.
-   */
-  #ensureSpare(createStep: CreateStep): Promise<void> {
-    const ready = this.#background.then(async () => {
-      if (this.#spare?.segment === createStep.segment && this.#spare.sizeBytes === createStep.sizeBytes) return;
-      const old = this.#spare;
-      this.#spare = undefined;
-      if (old !== undefined) await this.#files.close(old.fd);
-      for (let attempt = 1; this.#spare === undefined; attempt++) {
-        await this.#createSpare(createStep).catch((error: Error) => {
-          const waitsForDescriptor = isOutOfDescriptors(error) && attempt < DESCRIPTOR_ATTEMPTS_MAX;
-          if (!waitsForDescriptor && !this.#shouldRetry(error)) throw error;
-          return sleep(ROLLOVER_RETRY_MS);
-        });
-      }
-    });
-    this.#background = ready.catch(() => undefined);
-    return ready;
-  }
-
-  /**
-   * Creates the next segment in the background. Its number is fixed here, because `#tail` may plan a rollover before
-   * the work runs. It would then name segment 9 while 8 does not exist yet, and replay takes such a gap for damage.
-   */
-  #queueSpare(): void {
-    if (this.#spare !== undefined || this.#isSpareQueued || this.#closed) return;
-    this.#isSpareQueued = true;
-    const createStep = this.#tail.spare;
-    this.#runInBackground(async () => {
-      this.#isSpareQueued = false;
-      if (this.#spare === undefined && !this.#closed) await this.#createSpare(createStep);
-    });
-  }
-
-  async #createSpare(createStep: CreateStep): Promise<void> {
-    const fd = await this.#files.create(createStep);
-    this.#spare = { segment: createStep.segment, sizeBytes: createStep.sizeBytes, fd };
-    this.#spaceLow = false;
-  }
-
   #deleteDropped(): void {
-    for (const segment of this.#tail.takeDroppable()) this.#runInBackground(() => this.#files.remove(segment));
+    for (const segment of this.#tail.takeDroppable()) void this.#background.run(() => this.#remove(segment));
   }
 
-  /**
-   * Queues the creation of a spare or the removal of a segment, with the error handling in the table above. Only a
-   * creation is retried. A segment that could not be removed stays until the next start.
-   */
-  #runInBackground(work: () => Promise<void>): void {
-    this.#background = this.#background.then(work).catch((error: Error) => {
-      if (isNoSpace(error)) {
-        this.#spaceLow = true;
-        this.#onSpaceLow?.();
-      } else if (!isOutOfDescriptors(error) && !this.#shouldRetry(error)) {
-        this.#failure ??= error;
-        return;
-      }
-      if (this.#closed) return;
-      clearTimeout(this.#retryTimer);
-      this.#retryTimer = setTimeout(() => this.#queueSpare(), SPARE_RETRY_MS).unref();
+  /** A removal is not retried. The segment then stays until the next start. */
+  #remove(segment: number): Promise<void> {
+    return this.#files.remove(segment).catch((error: Error) => {
+      if (isNoSpace(error)) this.#spare.reportNoSpace();
+      else if (!isOutOfDescriptors(error) && this.#onFileError(error) === 'fail') this.#failure ??= error;
     });
   }
 
-  #shouldRetry(error: Error): boolean {
-    return !this.#closed && this.#owner?.shouldRetry(error) === true;
+  #onFileError(error: Error): 'retry' | 'fail' {
+    return this.#closed || this.#owner === undefined ? 'fail' : this.#owner.onFileError(error);
   }
 
   #fail(done: WriteCallback, error: Error): void {

@@ -48,7 +48,7 @@ export const storageMutants: readonly Mutant[] = [
     what: 'a corrupt group in the middle of the WAL is treated as its end',
     edits: [
       edit(
-        'src/storage/format/wal-replay.ts',
+        'src/storage/format/wal-chain.ts',
         'if (trailing.laterGroup !== undefined) {',
         'if (trailing.laterGroup !== undefined && trailing.dirtyEnd < 0) {',
       ),
@@ -116,15 +116,11 @@ export const storageMutants: readonly Mutant[] = [
     what: 'data in a new format is written before IDENTITY records the format',
     edits: [
       edit(
-        'src/storage/storage.ts',
-        '    if (dataFormat <= this.#identity.dataFormat) {\n      this.#ownership.ifOwned(write, onError);\n      return;\n    }\n',
-        '    write();\n    if (dataFormat <= this.#identity.dataFormat) return;\n',
+        'src/storage/log-writer.ts',
+        '    if (dataFormat <= this.#identityWriter.identity.dataFormat) this.#ownership.ifOwned(this.#append, this.#fail);\n',
+        '    this.#append();\n    if (dataFormat <= this.#identityWriter.identity.dataFormat) return;\n',
       ),
-      edit(
-        'src/storage/storage.ts',
-        'this.#identityWrites.then(write, ',
-        'this.#identityWrites.then(() => undefined, ',
-      ),
+      edit('src/storage/log-writer.ts', '.then(this.#append, ', '.then(() => undefined, '),
     ],
     caughtBy: ['D5'],
     searches: ['scenario:format-raised-first'],
