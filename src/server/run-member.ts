@@ -17,14 +17,10 @@ import { dataPaths } from '../storage/datadir/paths.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
 import { TlsConfigError } from '../transport/tls/settings.ts';
 import { loadTypes } from './api/wire/codec.ts';
+import { checkCanParticipate, checkName } from './bootstrap/data-checks.ts';
+import { flagConflictWarnings } from './bootstrap/flag-warnings.ts';
 import { confirmIdentity, obtainIdentity } from './bootstrap/identity.ts';
-import {
-  checkCanParticipate,
-  checkName,
-  flagConflictWarnings,
-  type NewMember,
-  type RestartingMember,
-} from './bootstrap/membership.ts';
+import type { NewMember, RestartingMember } from './bootstrap/membership.ts';
 import { checkFitsInMemory } from './bootstrap/memory-estimate.ts';
 import { checkPreconditions } from './bootstrap/preconditions.ts';
 import type { MemberConfig } from './config/config.ts';

@@ -89,7 +89,7 @@ export async function confirmIdentity(
   stop: AbortSignal,
 ): Promise<void> {
   const paths = dataPaths(config.dataDir);
-  const asksPeers = self.fresh ? self.joins !== true : self.isNew === true && (await isMigrating(paths));
+  const asksPeers = self.fresh ? self.joins !== true : self.hasNeverStarted === true && (await isMigrating(paths));
   stop.throwIfAborted();
   if (asksPeers) await watch.during(stop, (signal) => peerPort.meetAll(signal));
   if (self.fresh) {

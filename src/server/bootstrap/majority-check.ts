@@ -17,7 +17,7 @@ import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { ClusterFileConfig } from '../config/cluster-file.ts';
 import type { MemberConfig } from '../config/config.ts';
 import { StartupError } from '../startup-error.ts';
-import { peerAddresses } from './membership.ts';
+import { peerAddresses } from './peer-addresses.ts';
 
 /** Where another member is expected. */
 interface Address {

@@ -20,7 +20,8 @@ import type { PeerAddress } from '../../transport/peer/address.ts';
 import type { RejectionEvent } from '../../transport/peer/handshake/rejection.ts';
 import { Peers } from '../../transport/peer/peers.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
-import { type MemberNames, type NewMember, peerAddresses, type RestartingMember } from '../bootstrap/membership.ts';
+import type { MemberNames, NewMember, RestartingMember } from '../bootstrap/membership.ts';
+import { peerAddresses } from '../bootstrap/peer-addresses.ts';
 import type { MemberConfig } from '../config/config.ts';
 import { createSnapshotReceiver } from '../host-ports.ts';
 import type { Logger } from '../log/logger.ts';
@@ -144,7 +145,7 @@ export async function openPeerPort(
     },
     secrets: () => booted?.secrets,
     // A member has never started if its directory is empty (`fresh`), or its data has not run, as after a restore.
-    isNew: self.fresh || self.isNew === true,
+    isNew: self.fresh || self.hasNeverStarted === true,
     formerClusters: () => host?.formerClusters() ?? [],
     snapshots: createSnapshotReceiver(
       () => booted?.storage,

@@ -6,15 +6,15 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { computeMemberId } from '../../../src/core/raft/confchange/bootstrap.ts';
+import { checkCanParticipate } from '../../../src/server/bootstrap/data-checks.ts';
+import { flagConflictWarnings } from '../../../src/server/bootstrap/flag-warnings.ts';
 import {
-  checkCanParticipate,
-  flagConflictWarnings,
   foundingMember,
   initialClusterFromFlags,
   type NewMember,
-  peerAddresses,
   restartingMember,
 } from '../../../src/server/bootstrap/membership.ts';
+import { peerAddresses } from '../../../src/server/bootstrap/peer-addresses.ts';
 import { checkPreconditions } from '../../../src/server/bootstrap/preconditions.ts';
 import { type MemberConfig, readConfig } from '../../../src/server/config/config.ts';
 import type { BootResult } from '../../../src/storage/boot.ts';
