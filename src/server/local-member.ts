@@ -89,7 +89,7 @@ export class LocalMember implements Member {
   readonly catchUp: CatchUp = new CatchUp(this);
   readonly holdTimer: HoldTimer = new HoldTimer(this, async (id) => (await fetchPeerReport(this, id))?.revisionAges);
   // The server sets these three as the member starts and stops.
-  isPublished = false;
+  isReady = false;
   isRemoved = false;
   isStopping = false;
   readonly #node: Node;

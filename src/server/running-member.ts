@@ -59,7 +59,7 @@ export class RunningMember {
   constructor(deps: RunningMemberDeps, state: BootState) {
     this.#deps = deps;
     this.#parts = createParts(deps, state, {
-      isReady: () => this.#parts.member.isPublished,
+      isReady: () => this.#parts.member.isReady,
       measureSpace: () => void this.space.measure(),
       onProposalFailed: () => this.#parts.nodeMetrics.proposalsFailed++,
       fatal: this.#fatal,
@@ -176,7 +176,7 @@ export class RunningMember {
     this.#every(markerIntervalMs, logRecovery);
     if (!(await recovery.recover(member, log, isStopping))) return;
 
-    member.isPublished = true;
+    member.isReady = true;
     this.#every(markerIntervalMs, () => void recovery.updateMarkers(member, node.machine));
     if (booted.foundDamage) void peerPort.peers.reportDiskDamage();
     void logins.syncTokenActivity();

@@ -256,8 +256,8 @@ export class TestMember implements Acceptor {
     const clientUrls = [`http://${endpoint}`];
     while (this.boot === boot && this.node !== undefined) {
       const known = this.node.machine.memberAttributes.list().find(({ id }) => id === memberId);
-      member.isPublished = known?.name === name && known.clientUrls.join() === clientUrls.join();
-      if (member.isPublished) return;
+      member.isReady = known?.name === name && known.clientUrls.join() === clientUrls.join();
+      if (member.isReady) return;
       try {
         const limit = { timeoutMs: requestTimeoutMs, signal: new AbortController().signal };
         await member.propose({ type: 'publish', member: memberId, name, clientUrls }, limit);

@@ -99,7 +99,7 @@ export class CountedMember {
       onUnavailable: () => undefined,
     });
     // Mark the member as published, because serializable reads wait for a barrier until then.
-    localMember.isPublished = true;
+    localMember.isReady = true;
     const onBug = (error: unknown): never => {
       throw error;
     };

@@ -150,8 +150,8 @@ export interface Member {
   readonly isLearner: boolean;
   /** Tracks whether this member has caught up with the leader. */
   readonly catchUp: CatchUp;
-  /** Whether this member has seen its name and client URLs in the member list since it started. */
-  readonly isPublished: boolean;
+  /** Whether this member has finished its start, which includes publishing its name and client URLs. */
+  readonly isReady: boolean;
   /** Another member has reported that this one was removed from the cluster. */
   readonly isRemoved: boolean;
   /** The current term if this member is the leader, otherwise undefined. */

@@ -37,13 +37,13 @@ interface TrackedProblem {
 
 export class HealthLog {
   readonly #log: Logger;
-  readonly #member: Pick<Member, 'problems' | 'members' | 'isPublished'>;
+  readonly #member: Pick<Member, 'problems' | 'members' | 'isReady'>;
   readonly #isConnected: (member: bigint) => boolean;
   readonly #tracked = new Map<string, TrackedProblem>();
 
   constructor(
     log: Logger,
-    member: Pick<Member, 'problems' | 'members' | 'isPublished'>,
+    member: Pick<Member, 'problems' | 'members' | 'isReady'>,
     isConnected: (member: bigint) => boolean,
   ) {
     this.#isConnected = isConnected;
@@ -54,7 +54,7 @@ export class HealthLog {
   /** Call several times a second. */
   update(nowMs: number): void {
     // While the cluster starts, `NoLeaderWarning` names the missing members.
-    if (!this.#member.isPublished) return;
+    if (!this.#member.isReady) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, lines }] of this.#tracked) {
       if (nowMs - seenMs < resolvedMs) continue;

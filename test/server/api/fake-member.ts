@@ -63,7 +63,7 @@ export class FakeMember implements Member {
   isLearner = false;
   readonly catchUp: CatchUp = new CatchUp(this);
   readonly holdTimer: HoldTimer = new HoldTimer(this, async () => undefined);
-  isPublished = true;
+  isReady = true;
   isRemoved = false;
   leadingTerm: number | undefined;
   nowMs = 0;

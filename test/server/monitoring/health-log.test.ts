@@ -13,7 +13,7 @@ test('a problem is logged after a second, after a minute and at its end, and a s
     ...(nowMs <= 70_000 ? [{ member: 2n, kind: 'hung_disk' }] : []),
     ...(nowMs <= 500 ? [{ member: 2n, kind: 'unreachable' }] : []),
   ];
-  const member = { isPublished: true, problems, members: () => [{ id: 2n, name: 'n2' }] };
+  const member = { isReady: true, problems, members: () => [{ id: 2n, name: 'n2' }] };
   const log = new HealthLog({ warn: record('warn'), info: record('info') }, member, () => true);
   for (; nowMs < 200_000; nowMs += 100) log.update(nowMs);
   expect(lines).toEqual(['1000 warn n2 hung_disk', '61000 warn n2 hung_disk', '75000 info n2 hung_disk']);
@@ -29,7 +29,7 @@ test('a stopped member causes a warning only after a minute, then less and less 
   const problems = () => [{ member: 0xabn, kind: seconds < 500 ? 'unreachable' : 'one_way_link' }];
   const log = new HealthLog(
     { warn: record('warn'), info: record('info') },
-    { isPublished: true, problems, members: () => [] },
+    { isReady: true, problems, members: () => [] },
     () => false,
   );
   for (; seconds < 504; seconds++) log.update(1_000 * seconds);

@@ -21,7 +21,7 @@ const linearizableRead: Check = async (member) => {
     await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
     // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy
     // member's name and URLs in the member list.
-    return member.isPublished ? undefined : 'local member is not published yet';
+    return member.isReady ? undefined : 'local member is not published yet';
   } catch (error) {
     return toRpcError(error, () => {}).message;
   }

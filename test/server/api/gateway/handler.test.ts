@@ -85,7 +85,7 @@ test('/livez and /readyz support verbose output, single checks and exclusions', 
 
 test('an unpublished member is live but not ready', async () => {
   const reason = 'local member is not published yet';
-  fixture.member.isPublished = false;
+  fixture.member.isReady = false;
   expect((await fetchPage('/readyz/linearizable_read')).slice(0, 2)).toEqual([
     503,
     `[-]linearizable_read failed: ${reason}\n`,
