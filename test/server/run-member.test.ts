@@ -19,7 +19,7 @@ import { tempDir } from '../support/temp.ts';
 // Otherwise the shutdown deadline would exit the test process.
 vi.mock('../../src/server/process/exit.ts', () => ({ exitImmediately: vi.fn() }));
 
-const errorLog = createLogger('error', 'json', (formatGap) => openLogDestinations(['stderr'], formatGap));
+const errorLog = createLogger('error', 'json', (formatReport) => openLogDestinations(['stderr'], formatReport));
 
 async function singleMemberConfig(): Promise<MemberConfig> {
   const home = tempDir('leasehold-run-');

@@ -90,7 +90,7 @@ function fail(message: string, exitCode: number): void {
 /** Returns the logger, or an error message if a destination cannot be opened. */
 function openLogger({ logLevel, logFormat, logOutputs }: MemberConfig): Logger | string {
   try {
-    return createLogger(logLevel, logFormat, (formatGap) => openLogDestinations(logOutputs, formatGap));
+    return createLogger(logLevel, logFormat, (formatReport) => openLogDestinations(logOutputs, formatReport));
   } catch (error) {
     if (error instanceof ConfigError) return `leasehold: --${error.flag}: ${error.message}`;
     throw error;

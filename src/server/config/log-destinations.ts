@@ -3,13 +3,13 @@ import { openSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { errorCode } from '../../platform/error-code.ts';
 import type { LogSink } from '../log/logger.ts';
-import { type GapFormatter, LogOutput } from '../log/output.ts';
+import { type DropReportFormatter, LogOutput } from '../log/output.ts';
 import { ConfigError } from './error.ts';
 
-/** Throws a `ConfigError` if a file cannot be written. `formatGap` formats the notice about dropped lines. */
-export function openLogDestinations(names: readonly string[], formatGap: GapFormatter): LogSink {
+/** Throws a `ConfigError` if a file cannot be written. `formatReport` formats the notice about dropped lines. */
+export function openLogDestinations(names: readonly string[], formatReport: DropReportFormatter): LogSink {
   const destinations = [...new Set(names.length === 0 ? ['stderr'] : names.map(resolveDestination))];
-  const sinks = destinations.map((destination) => openDestination(destination, formatGap));
+  const sinks = destinations.map((destination) => openDestination(destination, formatReport));
   return {
     write: (line) => {
       for (const sink of sinks) sink.write(line);
@@ -26,16 +26,16 @@ function resolveDestination(name: string): string {
   return ['default', 'stderr', 'systemd/journal'].includes(name) ? 'stderr' : resolve(name);
 }
 
-function openDestination(destination: string, formatGap: GapFormatter): LogOutput {
+function openDestination(destination: string, formatReport: DropReportFormatter): LogOutput {
   if (destination === 'stderr' || destination === 'stdout') {
     // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The
     // listener keeps errors of other writers from ending the process.
     process[destination].on('error', () => {});
-    return new LogOutput(destination === 'stdout' ? 1 : 2, formatGap);
+    return new LogOutput(destination === 'stdout' ? 1 : 2, formatReport);
   }
   try {
     // Append mode continues at the new end after logrotate truncates the file.
-    return new LogOutput(openSync(destination, 'a', 0o600), formatGap);
+    return new LogOutput(openSync(destination, 'a', 0o600), formatReport);
   } catch (error) {
     throw new ConfigError(
       'log-outputs',

@@ -3,7 +3,7 @@
  * a human-readable console format. Call `flush` before the process exits.
  */
 import { escapeControls } from '../../client/listing/escape.ts';
-import type { GapFormatter } from './output.ts';
+import type { DropReportFormatter } from './output.ts';
 
 /** The values of etcd's --log-level. Nothing is logged at `panic`. */
 export type LogLevel = LineLevel | 'panic';
@@ -34,7 +34,7 @@ export interface LogSink {
 export function createLogger(
   level: LogLevel,
   format: LogFormat,
-  openSink: (formatGap: GapFormatter) => LogSink,
+  openSink: (formatReport: DropReportFormatter) => LogSink,
 ): Logger {
   // A gap (dropped lines) is reported regardless of the log level, because those lines had passed that filter.
   const gapMessage = 'dropped log lines that could not be written';

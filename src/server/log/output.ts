@@ -1,12 +1,6 @@
 /**
  * Writes log lines to a file descriptor asynchronously, and never throws. New lines are *buffered*. When no write is in
- * flight, all of them become the next *batch*, which may take several writes.
- *
- *     state                    the batch    what `write` does with a new line
- *     idle                     empty        sends it
- *     a write is in flight     has bytes    buffers it; the write's callback sends it
- *     the pipe was full        has bytes    buffers it; the retry timer sends the batch, and then the line
- *     the last write failed    was dropped  tries again, without waiting for the retry timer
+ * flight, all of them become the next *batch*. What a write leaves of its batch is written first the next time.
  *
  * Lines that cannot be written (full disk, closed pipe, stalled reader) are dropped and counted. The next batch is then
  * a *drop report*: a single line with their number and the reason. The buffered lines follow it.
@@ -25,29 +19,37 @@ const flushMsMax = 500;
 const hangingMs = 1_000;
 const stalledReason = 'the reader is stalled';
 
-/** Formats a drop report. */
-export type GapFormatter = (lines: number, reason: string) => string;
+const newline = 0x0a;
+
+export type DropReportFormatter = (lines: number, reason: string) => string;
+
+type Batch =
+  | { readonly type: 'lines'; readonly bytes: Buffer }
+  | { readonly type: 'dropReport'; readonly bytes: Buffer; readonly droppedLines: number };
+
+interface WriteInFlight {
+  readonly sinceMs: number;
+  /** `flushSync` has not waited for this write. Later lines may be out already, so its rest cannot be written. */
+  isOvertaken: boolean;
+}
 
 export class LogOutput {
   readonly #fd: number;
-  readonly #formatReport: GapFormatter;
+  readonly #formatReport: DropReportFormatter;
   /** Buffered whole lines. */
   #buffered: string[] = [];
   #bufferedBytes = 0;
-  /** The bytes being written, or what remains of them. */
-  #batch: Buffer = Buffer.alloc(0);
-  /** Dropped lines that no report has mentioned yet. They stay counted until their report is completely written. */
+  #inFlight: WriteInFlight | undefined;
+  /** What the last write has left of its batch, because the pipe was full. */
+  #rest: Batch | undefined;
+  /** Dropped lines that are in no drop report yet. */
   #droppedLines = 0;
-  /** If the batch is a drop report, how many of `#droppedLines` it mentions; otherwise 0. */
-  #dropsInReport = 0;
-  #dropReason = '';
+  #dropReason = stalledReason;
   /** Whether the output ends with a part of a line. The next batch then begins with a newline. */
   #endsMidLine = false;
-  /** Set while an asynchronous write is in flight. */
-  #writingSinceMs: number | undefined;
   #retry: NodeJS.Timeout | undefined;
 
-  constructor(fd: number, formatReport: GapFormatter) {
+  constructor(fd: number, formatReport: DropReportFormatter) {
     this.#fd = fd;
     this.#formatReport = formatReport;
   }
@@ -57,7 +59,30 @@ export class LogOutput {
     if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#dropBuffered(stalledReason);
     this.#buffered.push(line);
     this.#bufferedBytes += line.length;
-    if (this.#batch.length === 0) this.#send();
+    // While the pipe is full, only the retry timer tries again.
+    if (this.#rest === undefined) this.#send();
+  }
+
+  #send(): void {
+    if (this.#inFlight !== undefined) return;
+    const batch = this.#takeBatch();
+    if (batch === undefined) return;
+    clearTimeout(this.#retry);
+    const inFlight = { sinceMs: performance.now(), isOvertaken: false };
+    this.#inFlight = inFlight;
+    write(this.#fd, batch.bytes, 0, batch.bytes.length, null, (error, byteCount) => {
+      this.#inFlight = undefined;
+      if (inFlight.isOvertaken) {
+        this.#dropRest(batch, error === null ? byteCount : 0);
+        this.#send();
+      } else if (error === null) {
+        this.#onWritten(batch, byteCount);
+        this.#send();
+      } else {
+        this.#onError(batch, error);
+        this.#retry = setTimeout(() => this.#send(), isPipeFull(error) ? fullPipeMs : retryMs).unref();
+      }
+    });
   }
 
   /**
@@ -66,117 +91,91 @@ export class LogOutput {
    */
   flushSync(): void {
     const endMs = performance.now() + flushMsMax;
-    if (this.#writingSinceMs !== undefined) {
-      if (performance.now() - this.#writingSinceMs > hangingMs) return;
-      this.#assumeWritten();
+    const inFlight = this.#inFlight;
+    if (inFlight !== undefined) {
+      if (performance.now() - inFlight.sinceMs > hangingMs) return;
+      // Its callback cannot run while this blocks. A brief wait lets the write itself finish, to keep the order.
+      sleepSync(10);
+      inFlight.isOvertaken = true;
     }
-    while (this.#fillBatch()) {
+    for (let batch = this.#takeBatch(); batch !== undefined; batch = this.#takeBatch()) {
       try {
-        this.#onWritten(writeSync(this.#fd, this.#batch));
+        this.#onWritten(batch, writeSync(this.#fd, batch.bytes));
       } catch (error) {
-        if (!isPipeFull(error)) this.#onError(error);
+        this.#onError(batch, error);
         if (!isPipeFull(error) || performance.now() >= endMs) return;
         sleepSync(5);
       }
     }
   }
 
-  /**
-   * The callback of the write in flight cannot run while `flushSync` blocks. So this waits briefly, and counts the
-   * batch as written. If the write has failed, an earlier partial line still needs its newline, so `#endsMidLine` keeps
-   * its value. If it has succeeded, that costs at most an empty line.
-   */
-  #assumeWritten(): void {
-    sleepSync(10);
-    const endedMidLine = this.#endsMidLine;
-    this.#onWritten(this.#batch.length);
-    this.#endsMidLine = endedMidLine;
-  }
-
-  #send(): void {
-    if (this.#writingSinceMs !== undefined || !this.#fillBatch()) return;
-    clearTimeout(this.#retry);
-    const batch = this.#batch;
-    const dropsInReport = this.#dropsInReport;
-    this.#writingSinceMs = performance.now();
-    write(this.#fd, batch, 0, batch.length, null, (error, byteCount) => {
-      this.#writingSinceMs = undefined;
-      // Only `#assumeWritten` replaces a batch that is in flight.
-      const wasAssumedWritten = this.#batch !== batch;
-      if (wasAssumedWritten) {
-        if (error !== null) this.#countAsDropped(dropsInReport > 0 ? dropsInReport : countLines(batch));
-        this.#send();
-      } else if (error === null) {
-        this.#onWritten(byteCount);
-        this.#send();
-      } else if (isPipeFull(error)) {
-        this.#retryAfter(fullPipeMs);
-      } else {
-        this.#onError(error);
-        this.#retryAfter(retryMs);
-      }
-    });
-  }
-
-  /** Corrects a wrong assumption of `#assumeWritten`. The reason of an earlier drop is kept, if there is one. */
-  #countAsDropped(lines: number): void {
-    this.#droppedLines += lines;
-    this.#dropReason ||= stalledReason;
-  }
-
-  #retryAfter(ms: number): void {
-    this.#retry = setTimeout(() => this.#send(), ms).unref();
-  }
-
-  /** Fills the batch if it is empty. Returns false if there is nothing to write. */
-  #fillBatch(): boolean {
-    if (this.#batch.length > 0) return true;
-    if (this.#droppedLines > 0) {
-      const drops = this.#droppedLines;
-      this.#setBatch(this.#formatReport(drops, this.#dropReason), drops);
-      return true;
+  /** Removes and returns what is to be written next. */
+  #takeBatch(): Batch | undefined {
+    const rest = this.#rest;
+    if (rest !== undefined) {
+      this.#rest = undefined;
+      return rest;
     }
-    if (this.#buffered.length === 0) return false;
-    this.#setBatch(this.#buffered.join(''), /* dropsInReport */ 0);
-    this.#buffered = [];
-    this.#bufferedBytes = 0;
-    return true;
+    const droppedLines = this.#droppedLines;
+    if (droppedLines > 0) {
+      this.#droppedLines = 0;
+      return {
+        type: 'dropReport',
+        bytes: this.#encode(this.#formatReport(droppedLines, this.#dropReason)),
+        droppedLines,
+      };
+    }
+    if (this.#buffered.length === 0) return undefined;
+    return { type: 'lines', bytes: this.#encode(this.#takeBuffered().join('')) };
   }
 
-  #setBatch(text: string, dropsInReport: number): void {
-    this.#batch = Buffer.from(this.#endsMidLine ? `\n${text}` : text);
-    this.#dropsInReport = dropsInReport;
+  #encode(text: string): Buffer {
+    return Buffer.from(this.#endsMidLine ? `\n${text}` : text);
   }
 
-  #onWritten(byteCount: number): void {
-    if (byteCount > 0) this.#endsMidLine = this.#batch[byteCount - 1] !== newline;
-    this.#batch = this.#batch.subarray(byteCount);
-    if (this.#batch.length > 0) return;
-    this.#droppedLines -= this.#dropsInReport;
-    this.#dropsInReport = 0;
+  #onWritten(batch: Batch, byteCount: number): void {
+    if (byteCount > 0) this.#endsMidLine = batch.bytes[byteCount - 1] !== newline;
+    this.#rest = restOf(batch, byteCount);
   }
 
-  /** Drops the batch and the buffer. If the batch was a drop report, the lines that it mentions stay counted. */
-  #onError(error: unknown): void {
-    if (this.#dropsInReport === 0) this.#droppedLines += countLines(this.#batch);
-    this.#dropsInReport = 0;
-    this.#batch = Buffer.alloc(0);
+  #onError(batch: Batch, error: unknown): void {
+    if (isPipeFull(error)) {
+      this.#rest = batch;
+      return;
+    }
+    this.#droppedLines += countLines(batch);
     this.#dropBuffered(errorCode(error));
   }
 
+  /** Drops what an overtaken write has left of its batch. */
+  #dropRest(batch: Batch, byteCount: number): void {
+    const rest = restOf(batch, byteCount);
+    if (rest === undefined) return;
+    this.#droppedLines += countLines(rest);
+    if (byteCount > 0 && batch.bytes[byteCount - 1] !== newline) this.#endsMidLine = true;
+  }
+
   #dropBuffered(reason: string): void {
-    this.#droppedLines += this.#buffered.length;
+    this.#droppedLines += this.#takeBuffered().length;
     this.#dropReason = reason;
+  }
+
+  #takeBuffered(): string[] {
+    const lines = this.#buffered;
     this.#buffered = [];
     this.#bufferedBytes = 0;
+    return lines;
   }
 }
 
-const newline = 0x0a;
+function restOf(batch: Batch, writtenBytes: number): Batch | undefined {
+  return writtenBytes < batch.bytes.length ? { ...batch, bytes: batch.bytes.subarray(writtenBytes) } : undefined;
+}
 
-/** Skips a leading newline, which only terminates an earlier partial line. */
-function countLines(batch: Buffer): number {
-  return batch.subarray(1).filter((byte) => byte === newline).length;
+/** The lines that are lost with a batch. A leading newline only terminates an earlier partial line. */
+function countLines(batch: Batch): number {
+  if (batch.type === 'dropReport') return batch.droppedLines;
+  return batch.bytes.subarray(1).filter((byte) => byte === newline).length;
 }
 
 function isPipeFull(error: unknown): boolean {

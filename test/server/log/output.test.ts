@@ -4,7 +4,7 @@
  * @module-tag linux
  */
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, openSync, readSync } from 'node:fs';
+import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { LogOutput } from '../../../src/server/log/output.ts';
@@ -91,6 +91,26 @@ test('a flush during a failing write does not append the next line to a partial 
   vi.useRealTimers();
   output.flushSync();
   expect(await readUntil('missing')).toMatch(/^x+\nnext\n1 missing: the reader is stalled\n$/);
+});
+
+test('what a short write leaves during a flush is reported as dropped, on a new line', async () => {
+  const output = new LogOutput(writer, gap);
+  output.write(`${'x'.repeat(200_000)}\n`);
+  output.flushSync();
+  expect((await readUntil('missing')).replace(/^x+/, '')).toBe('\n1 missing: the reader is stalled\n');
+});
+
+test('a second flush keeps the lines that the first could not write', async () => {
+  const output = new LogOutput(writer, gap);
+  writeSync(writer, '\n'.repeat(200_000));
+  output.write('first\n');
+  output.write('second\n');
+  output.flushSync();
+  read();
+  output.flushSync();
+  expect(read()).toBe('second\n');
+  // The first line's write must end before the pipe is closed.
+  await readUntil('missing');
 });
 
 test('on a full device, every line is counted, nothing throws, and a flush returns immediately', async () => {
