@@ -22,8 +22,8 @@ function checkIsListed(root: string, { identity, membership, entries, base }: Bo
 }
 
 /** A member that needs a snapshot needs another voter to send it. */
-function checkCanCatchUp(root: string, { membership, needsSnapshot }: BootResult): void {
-  if (!needsSnapshot || membership.configuration.voters.length > 1) return;
+function checkCanCatchUp(root: string, { identity, membership, needsSnapshot }: BootResult): void {
+  if (!needsSnapshot || membership.configuration.voters.some((id) => id !== identity.memberId)) return;
   const lost = `the backend in ${root} is lost and the WAL has been truncated`;
   throw new StartupError(`--data-dir: ${lost}; no other member can send a snapshot: restore a backup`);
 }

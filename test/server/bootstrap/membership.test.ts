@@ -136,6 +136,11 @@ describe('restart', () => {
     expect(() => checkCanParticipate('d', one)).not.toThrow();
     expect(() => checkCanParticipate('d', { ...one, needsSnapshot: true })).toThrow('restore a backup');
     expect(() => checkCanParticipate('d', { ...fakeBootResult(firstOfThree()), needsSnapshot: true })).not.toThrow();
+    const withLearner = fakeBootResult(firstOfThree());
+    const voters = withLearner.membership.configuration.voters.filter((id) => id !== withLearner.identity.memberId);
+    const configuration = { voters: voters.slice(0, 1), learners: [withLearner.identity.memberId] };
+    const learner = { ...withLearner, membership: { ...withLearner.membership, configuration }, needsSnapshot: true };
+    expect(() => checkCanParticipate('d', learner)).not.toThrow();
     const unlisted = { ...one, identity: { ...one.identity, memberId: 7n } };
     expect(() => checkCanParticipate('d', unlisted)).toThrow('has no data: remove it and start again');
     expect(() => checkCanParticipate('d', { ...unlisted, base: { index: 9, term: 1 } })).toThrow(
