@@ -61,10 +61,8 @@ export class RecoveryTasks {
     // A new cluster may have replaced another, whose clients still believe in their locks. Any key with a lease may be
     // such a lock, so puts with a lease wait for `leasedKeysMs` at first. A script expects every write to work once the
     // cluster is ready. So the member serves during that wait, but reports readiness after it.
-    while (this.#data.wasEmpty && member.recoveryWait.leasedKeysMs > 0) {
-      await sleep(waitPollMs);
-      if (isStopping()) return false;
-    }
+    while (!isStopping() && this.#data.wasEmpty && member.recoveryWait.leasedKeysMs > 0) await sleep(waitPollMs);
+    if (isStopping()) return false;
     this.#isRecovered = true;
     // A copied directory is up to date now, so the next start must not take it for a copy.
     if (this.#data.isCopy) void recordLocation(dataPaths(this.#dataDir));
