@@ -110,7 +110,10 @@ export class SegmentFiles {
       return fd;
     } catch (error) {
       await this.close(fd);
-      await this.#unlink(tempPath).catch(() => undefined);
+      // After a takeover, the new owner may be writing a file of this name.
+      await this.assertOwned()
+        .then(() => this.#unlink(tempPath))
+        .catch(() => undefined);
       throw error;
     }
   }

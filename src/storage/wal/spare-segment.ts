@@ -104,7 +104,11 @@ export class SpareSegment {
         } catch (thrown) {
           const error = thrown as Error;
           const waitsForDescriptor = isOutOfDescriptors(error) && attempt < DESCRIPTOR_ATTEMPTS_MAX;
-          if (!waitsForDescriptor && this.#owner.onFileError(error) === 'fail') throw error;
+          if (!waitsForDescriptor && this.#owner.onFileError(error) === 'fail') {
+            // The WAL has planned beyond this segment, so `prepare` would create the one after it.
+            this.stop();
+            throw error;
+          }
         }
         await sleep(ROLLOVER_RETRY_MS);
       }
