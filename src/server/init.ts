@@ -122,7 +122,8 @@ function readAction(parsed: ParsedArgv): Action {
   const [action = 'create', second] = changes.filter((each) => isOn(parsed, each));
   if (second !== undefined) throw new UsageError(`--${action} and --${second} are separate steps; give only one`);
   const within = parsed.flags.get('found-within');
-  const mayHaveDeadline = action === 'create' || action === 'start-over' || (action === 'update' && within === '0');
+  const isZero = within !== undefined && (within === '0' || parseDurationMs(within) === 0);
+  const mayHaveDeadline = action === 'create' || action === 'start-over' || (action === 'update' && isZero);
   if (within !== undefined && !mayHaveDeadline) {
     throw new UsageError('--found-within needs --start-over; only --update --found-within=0 ends the right to found');
   }

@@ -79,9 +79,10 @@ describe('leasehold init', () => {
     init(out, '--peers=a=h');
     expect([
       init(out, '--update', '--found-within=0').code,
+      init(out, '--update', '--found-within=0s').code,
       init(out, '--update', '--found-within=1h').code,
       untilMs(),
-    ]).toEqual([0, 2, 0]);
+    ]).toEqual([0, 0, 2, 0]);
     init(out, '--start-over');
     expect(untilMs()).toBeGreaterThan(Date.now());
   });
