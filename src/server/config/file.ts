@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Document, Node, Pair, YAMLMap } from 'yaml';
-import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
+import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument, visit } from 'yaml';
 import { nearestName } from '../../base/argv.ts';
 import { errorCode } from '../../platform/error-code.ts';
 import { ConfigError } from './error.ts';
@@ -112,6 +112,7 @@ class ConfigFileReader {
   }
 
   read(): ConfigFile {
+    this.#rejectCycles();
     const root = this.#document.contents;
     if (isMap(root)) {
       this.#readSection('', root as Section, 'direct');
@@ -140,12 +141,12 @@ class ConfigFileReader {
     }
   }
 
-  /** Reads merged mappings first, so that the section's own keys override them. */
+  /** The value read last wins. So this reads merged mappings from the last to the first, then own keys. */
   #readSection(path: string, { items }: Section, origin: KeyOrigin): void {
     const named = items.map((pair) => ({ key: isScalar(pair.key) ? String(pair.key.value).trim() : '', pair }));
     for (const { key, pair } of named) {
       const source = key === '<<' ? this.#resolveAlias(pair.value) : undefined;
-      for (const one of isSeq(source) ? source.items : [source]) {
+      for (const one of isSeq(source) ? source.items.toReversed() : [source]) {
         const found = this.#resolveAlias(one as Node | null);
         if (isMap(found)) this.#readSection(path, found as Section, 'merged');
       }
@@ -194,12 +195,24 @@ class ConfigFileReader {
     }
   }
 
+  #rejectCycles(): void {
+    visit(this.#document, {
+      Alias: (_, alias, ancestors) => {
+        const target = alias.resolve(this.#document);
+        if (target === undefined || !ancestors.includes(target)) return;
+        const { line } = this.#lines.linePos(alias.range?.[0] ?? 0);
+        throw this.#error(line, `*${alias.source} refers to a value that contains it; remove the alias`);
+      },
+    });
+  }
+
   #resolveAlias(node: Node | null | undefined): Node | null | undefined {
     return isAlias(node) ? node.resolve(this.#document) : node;
   }
 
   /** A list becomes its items joined by commas. */
-  #text(key: string, line: number, node: Node | null | undefined): string {
+  #text(key: string, line: number, nodeOrAlias: Node | null | undefined): string {
+    const node = this.#resolveAlias(nodeOrAlias);
     if (node === null || node === undefined) return '';
     if (isSeq(node)) return node.items.map((item) => this.#text(key, line, item as Node)).join(',');
     if (!isScalar(node)) throw this.#error(line, `${key} has nested keys, but is not a section`);

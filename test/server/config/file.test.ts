@@ -80,6 +80,19 @@ listen-client-urls: [http://127.0.0.1:1, http://127.0.0.1:2]
     expect(config.warnings).toEqual([expect.stringContaining('x-all is not a flag and is ignored')]);
   });
 
+  it('of several merged mappings, the first takes precedence', () => {
+    expect(read('x: &a {name: a}\ny: &b {name: b}\n<<: [*a, *b]\n').name).toBe('a');
+  });
+
+  it('the items of a list may be aliases', () => {
+    const config = read('x: &url http://localhost:4001\nlisten-client-urls: [*url]\n');
+    expect(config.listenClientUrls).toMatchObject([{ port: 4001 }]);
+  });
+
+  it.each(['<<: &a {<<: *a}', 'name: &a [*a]'])('an anchor that contains itself is an error: %s', (text) => {
+    expect(errorFor(text)).toContain('line 1 of /member.yml: *a refers to a value that contains it');
+  });
+
   it.each<[string, (text: string) => string | Uint8Array]>([
     ['a byte-order mark', (text) => `\uFEFF${text}`],
     ['CRLF line endings', (text) => text.replaceAll('\n', '\r\n')],
