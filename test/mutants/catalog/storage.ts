@@ -117,10 +117,9 @@ export const storageMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/storage/log-writer.ts',
-        '    if (dataFormat <= this.#identityWriter.identity.dataFormat) this.#ownership.ifOwned(this.#append, this.#fail);\n',
-        '    this.#append();\n    if (dataFormat <= this.#identityWriter.identity.dataFormat) return;\n',
+        'this.#identityWriter.raiseFormat(dataFormat).then(this.#append, this.#fail);',
+        'this.#generations.current.wal.write(this.#requireWrite().group, () => void this.#identityWriter.raiseFormat(dataFormat).then(this.#acknowledge, this.#fail));',
       ),
-      edit('src/storage/log-writer.ts', '.then(this.#append, ', '.then(() => undefined, '),
     ],
     caughtBy: ['D5'],
     searches: ['scenario:format-raised-first'],
