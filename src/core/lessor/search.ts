@@ -6,21 +6,12 @@
  *    search is limited to few keys, only those keys and their leases.
  * 2. The keys of each collected lease are read.
  *
- * A lease *meets the search* if it meets each field of `LeaseSearch` that is set:
- *
- *     field         a lease with keys                      a lease without keys
- *     keys          has at least one key in the interval   never meets it
- *     readable      has only keys in these ranges          is accepted by `isVisible`
- *     withoutKeys   never meets it                         always meets it
- *
- * `selectKeys` applies this table to a lease's keys. The scans use shortcuts to the same result, and only they ask
- * `isVisible`. So a lease that loses its keys after the scan has selected it is not checked for that.
- *
- * Both phases yield, so leases can be granted and revoked meanwhile. A lease that is never revoked keeps its slot and
- * id, so it is returned exactly once.
+ * Both phases select leases with `matches`. Both yield, so leases can be granted and revoked meanwhile. A lease that
+ * is never revoked keeps its slot and id, so it is returned exactly once.
  * Invariants: L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../../base/collections/id-table.ts';
+import type { Sequence } from '../../base/collections/paged-list.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
 import type { LeaseId } from '../store/commands/command.ts';
 import { containsKey, type Ranges } from '../store/mvcc/intervals.ts';
@@ -60,10 +51,7 @@ export interface FoundLeases {
   readonly next: LeaseId;
 }
 
-/**
- * A scan yields to other work after this many slots, which take about 0.1 ms. `pauses.due(n)` counts `n` units of work,
- * by default one, and returns true when a step is full.
- */
+/** Work is counted in slots that a scan skips. It yields after this many, which take about 0.1 ms. */
 const slotsPerStep = 8_192;
 /** Collecting one id costs about as much as skipping this many slots. */
 const slotsPerCollectedId = 32;
@@ -76,39 +64,46 @@ const keyBytesMax = 1024 * 1024;
 
 export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSearch): Steps<FoundLeases> {
   const smallest = new SmallestIds(search.after, search.countMax);
-  const ranges = search.keys === undefined ? search.readable : [search.keys];
-  if (ranges !== undefined && hasFewKeys(lessor, index, ranges, search.countMax)) {
-    if (!search.withoutKeys) yield* scanKeys(lessor, index, ranges, search, smallest);
-    // A search that is limited only by permissions also finds leases without keys, to which no key leads.
-    if (search.keys === undefined) yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
+  const { keys: interval, readable, countMax } = search;
+  if (interval !== undefined && hasFewKeys(lessor, index, [interval], countMax)) {
+    yield* scanKeys(lessor, index, [interval], search, smallest);
+  } else if (interval === undefined && readable !== undefined && hasFewKeys(lessor, index, readable, countMax)) {
+    yield* scanKeys(lessor, index, readable, search, smallest);
+    // This search also finds leases without keys, to which no key leads.
+    yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
   } else {
     yield* scanLeases(lessor, search, smallest);
   }
   yield* smallest.trim();
-  const { ids, next } = smallest.result();
-  const pauses = new PauseCounter(keysPerStep);
-  const leases: FoundLease[] = [];
-  let remainingBytes = keyBytesMax;
-  for (const id of ids) {
-    // `selectKeys` first reads this many of the newest keys.
-    if (pauses.due(1 + search.keysMax)) yield;
-    // Since the scan, the lease may have been revoked, or gained or lost keys.
-    const found = yield* selectKeys(lessor, id, search);
-    const slot = lessor.slotOf(id);
-    if (found === undefined || slot === NO_SLOT) continue;
-    const keys: KeyVersion[] = [];
-    for (const version of found) {
-      if (remainingBytes <= 0) break;
-      remainingBytes -= version.keyLength;
-      keys.push(version);
-    }
-    leases.push({ id, keyCount: lessor.keyCountAt(slot), withItsKeys: lessor.isKeyBoundAt(slot), keys });
-    if (remainingBytes <= 0) return { leases, next: id };
-    // It may then have read all keys of the lease.
-    if (pauses.due(lessor.keyCountAt(slot))) yield;
-  }
-  return { leases, next };
+  return yield* readPage(lessor, smallest, search);
 }
+
+/** Whether a lease with these keys meets the search. */
+function* matches(id: LeaseId, keys: Sequence<KeyVersion>, search: LeaseSearch, pauses: PauseCounter): Steps<boolean> {
+  const { keys: interval, readable, withoutKeys, isVisible } = search;
+  if (keys.length === 0) return interval === undefined && (readable === undefined || isVisible?.(id) !== false);
+  if (withoutKeys) return false;
+  let meetsInterval = false;
+  for (const { key } of keys) {
+    if (readable !== undefined && !containsKey(readable, key)) return false;
+    meetsInterval ||= interval === undefined || covers(interval, key);
+    if (pauses.due(slotsPerKey)) yield;
+  }
+  return meetsInterval;
+}
+
+/** Whether `matches` can reject a lease at all. */
+function isFiltered({ keys, readable }: LeaseSearch): boolean {
+  return keys !== undefined || readable !== undefined;
+}
+
+function* readAllKeys(lessor: Lessor, id: LeaseId, pauses: PauseCounter): Steps<Sequence<KeyVersion>> {
+  const keys = yield* listLeaseKeys(lessor, id);
+  if (pauses.due(keys.length * slotsPerKey)) yield;
+  return keys;
+}
+
+// ── phase 1: the scans ──
 
 /**
  * Whether to find the leases through the keys. Every page then reads all keys in the ranges, so this is chosen only if
@@ -121,19 +116,22 @@ function hasFewKeys(lessor: Lessor, index: KeyIndex, ranges: Ranges, countMax: n
 }
 
 function* scanLeases(lessor: Lessor, search: LeaseSearch, smallest: SmallestIds): Steps<void> {
-  const isFiltered = search.keys !== undefined || search.readable !== undefined;
   const pauses = new PauseCounter(slotsPerStep);
   for (let slot = 0; slot < lessor.slotCount; slot++) {
     if (pauses.due()) yield;
+    // These tests skip most slots without reading an id or a key.
     if (!lessor.isLive(slot) || (search.withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
     if (!smallest.mayInclude(lessor.idPrefixAt(slot))) continue;
-    const [id, keyCount] = [lessor.idAt(slot), lessor.keyCountAt(slot)];
-    if (!isFiltered || (smallest.accepts(id) && (yield* isSelected(lessor, id, search)))) smallest.add(id);
+    const id = lessor.idAt(slot);
+    if (!isFiltered(search) || (smallest.accepts(id) && (yield* leaseMatches(lessor, id, search, pauses)))) {
+      smallest.add(id);
+    }
     if (smallest.isFull) yield* smallest.trim();
-    if (pauses.due(slotsPerCollectedId + (isFiltered ? keyCount * slotsPerKey : 0))) yield;
+    if (pauses.due(slotsPerCollectedId)) yield;
   }
 }
 
+/** Collects the matching leases that have a key in `ranges`. */
 function* scanKeys(
   lessor: Lessor,
   index: KeyIndex,
@@ -141,7 +139,8 @@ function* scanKeys(
   search: LeaseSearch,
   smallest: SmallestIds,
 ): Steps<void> {
-  const pauses = new PauseCounter(keysPerStep);
+  if (search.withoutKeys) return;
+  const pauses = new PauseCounter(slotsPerStep);
   // Checking a lease may read all its keys, so it is not repeated for each of them.
   const checked = new Set<LeaseId>();
   for (const interval of ranges) {
@@ -150,49 +149,23 @@ function* scanKeys(
         if (checked.has(id) || !smallest.accepts(id)) continue;
         checked.add(id);
         // The key that led here is in the search's interval, so only `readable` can still exclude the lease.
-        if (search.readable === undefined || (yield* isSelected(lessor, id, search))) smallest.add(id);
+        if (search.readable === undefined || (yield* leaseMatches(lessor, id, search, pauses))) smallest.add(id);
         if (smallest.isFull) yield* smallest.trim();
-        const slot = lessor.slotOf(id);
-        if (slot !== NO_SLOT && pauses.due(lessor.keyCountAt(slot))) yield;
       }
       yield;
     }
   }
 }
 
-/** Whether the lease meets `keys` and `readable`. The newest key often decides that, which saves reading them all. */
-function* isSelected(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<boolean> {
-  const { keys: interval, readable } = search;
-  const [newest, second] = lessor.newestKeysOf(id, 2);
-  if (newest === undefined) return interval === undefined && search.isVisible?.(id) !== false;
-  if (readable !== undefined && !containsKey(readable, newest.key)) return false;
-  const isInInterval = interval === undefined || covers(interval, newest.key);
-  const hasOneKey = second === undefined;
-  if (hasOneKey) return isInInterval;
-  // One key in the interval is enough, unless the others must be readable.
-  if (isInInterval && readable === undefined) return true;
-  return (yield* selectKeys(lessor, id, search)) !== undefined;
-}
-
-/** Returns the keys to list for the lease, or undefined if its keys do not meet the search. */
-function* selectKeys(lessor: Lessor, id: LeaseId, search: LeaseSearch): Steps<readonly KeyVersion[] | undefined> {
-  const { keys: interval, readable, withoutKeys, keysMax } = search;
-  const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
-  if (withoutKeys && newest.length > 0) return undefined;
-  if (interval === undefined && readable === undefined) return newest;
-  const inInterval: KeyVersion[] = [];
-  const pauses = new PauseCounter(keysPerStep);
-  // If `newest` is shorter than its limit, it has all keys of the lease.
-  const allKeys = newest.length < keysMax ? newest : yield* listLeaseKeys(lessor, id);
-  for (const version of allKeys) {
-    if (readable !== undefined && !containsKey(readable, version.key)) return undefined;
-    if (interval !== undefined && inInterval.length < keysMax && covers(interval, version.key)) {
-      inInterval.push(version);
-    }
-    if (pauses.due()) yield;
-  }
-  if (interval === undefined) return newest;
-  return inInterval.length === 0 ? undefined : inInterval;
+/** Calls `matches` with as few of the lease's keys as decide it. */
+function* leaseMatches(lessor: Lessor, id: LeaseId, search: LeaseSearch, pauses: PauseCounter): Steps<boolean> {
+  const newest = lessor.newestKeysOf(id, 2);
+  const isMatch = yield* matches(id, newest, search, pauses);
+  const hasNoOtherKeys = newest.length < 2;
+  // Another key could be unreadable, or be the first in the interval.
+  const mayChange = isMatch ? search.readable !== undefined : search.keys !== undefined;
+  if (hasNoOtherKeys || !mayChange) return isMatch;
+  return yield* matches(id, yield* readAllKeys(lessor, id, pauses), search, pauses);
 }
 
 function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
@@ -202,6 +175,62 @@ function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
     yield page;
     rest = page.rest;
   }
+}
+
+// ── phase 2: the keys ──
+
+/** Since the scan, a lease may have been revoked, or gained or lost keys. So each is checked again. */
+function* readPage(lessor: Lessor, smallest: SmallestIds, search: LeaseSearch): Steps<FoundLeases> {
+  const { ids, next } = smallest.result();
+  const pauses = new PauseCounter(slotsPerStep);
+  const leases: FoundLease[] = [];
+  let remainingBytes = keyBytesMax;
+  for (const id of ids) {
+    const listed = yield* readKeysIfMatching(lessor, id, search, pauses);
+    const slot = lessor.slotOf(id);
+    if (listed === undefined || slot === NO_SLOT) continue;
+    const keys: KeyVersion[] = [];
+    for (const version of listed) {
+      if (remainingBytes <= 0) break;
+      remainingBytes -= version.keyLength;
+      keys.push(version);
+    }
+    leases.push({ id, keyCount: lessor.keyCountAt(slot), withItsKeys: lessor.isKeyBoundAt(slot), keys });
+    if (remainingBytes <= 0) return { leases, next: id };
+  }
+  return { leases, next };
+}
+
+/** Returns the keys for `FoundLease.keys`, or undefined if the lease does not meet the search. */
+function* readKeysIfMatching(
+  lessor: Lessor,
+  id: LeaseId,
+  search: LeaseSearch,
+  pauses: PauseCounter,
+): Steps<readonly KeyVersion[] | undefined> {
+  const { keys: interval, keysMax } = search;
+  if (pauses.due((1 + keysMax) * slotsPerKey)) yield;
+  const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
+  if (!isFiltered(search)) return search.withoutKeys && newest.length > 0 ? undefined : newest;
+  const hasNoOtherKeys = newest.length < keysMax;
+  const allKeys = hasNoOtherKeys ? newest : yield* readAllKeys(lessor, id, pauses);
+  if (!(yield* matches(id, allKeys, search, pauses))) return undefined;
+  return interval === undefined ? newest : yield* firstKeysIn(interval, allKeys, keysMax, pauses);
+}
+
+function* firstKeysIn(
+  interval: Interval,
+  keys: Sequence<KeyVersion>,
+  countMax: number,
+  pauses: PauseCounter,
+): Steps<KeyVersion[]> {
+  const found: KeyVersion[] = [];
+  for (const version of keys) {
+    if (found.length >= countMax) break;
+    if (covers(interval, version.key)) found.push(version);
+    if (pauses.due(slotsPerKey)) yield;
+  }
+  return found;
 }
 
 /**

@@ -122,7 +122,7 @@ export class Node {
   );
   /** Runs `#applyEntry` for the committed entries, a bounded amount per turn. It is `busy` while any are left. */
   readonly #applier: Applier;
-  /** Also decides whether clients are served at all, since that needs a state that is both present and valid. */
+  /** Suspends this member while its state is wrong or missing. */
   readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
   readonly space: Space;
@@ -162,8 +162,7 @@ export class Node {
       this.#backendWriter,
       options.memoryCheck,
     );
-    // A member without its state gives clients the error `noLeader`, so that they try another.
-    if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
+    if (restored.raft.needsSnapshot) this.corruptionChecker.suspendForMissingState();
     if (restored.hasDiverged === true) this.corruptionChecker.halt();
     this.health = new Health(options, raft, ports, this.#clock, () => ({
       appliedTerm: this.#machine.appliedTerm,
@@ -220,7 +219,7 @@ export class Node {
   #turnBetweenEntries(nowMs: ActiveTime): void {
     this.#handleInputs(this.queue.take(), nowMs);
     this.#submit(nowMs);
-    this.#proposer.membershipChanges.advance(this.#machine);
+    this.#proposer.advanceMembership(this.#machine);
     // A snapshot can be installed only while no WAL write is in flight. Under steady load, `takeReady` starts the next
     // write in the turn in which the last one ends, so this is the only moment between the two.
     this.#installer.proceed(this.#machine, this.#backendWriter.writing);
@@ -229,7 +228,8 @@ export class Node {
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
     const didApply = ready !== undefined && ready.committed.length > 0;
-    this.#finishTurn(didApply, nowMs);
+    this.#finishTurn(nowMs);
+    this.#scheduleNextTurn(didApply);
   }
 
   /**
@@ -245,7 +245,8 @@ export class Node {
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
-    this.#finishTurn(/* didApply */ true, nowMs);
+    this.#finishTurn(nowMs);
+    this.#scheduleNextTurn(/* didApply */ true);
   }
 
   /**
@@ -255,7 +256,7 @@ export class Node {
   #handleInputs(inputs: readonly Input[], nowMs: ActiveTime): void {
     for (const input of inputs) this.#handleInput(input, nowMs);
     this.corruptionChecker.handleInvalidMessages(nowMs);
-    this.#syncLeadership(nowMs);
+    this.#handleLeaderChange(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
   }
@@ -273,24 +274,29 @@ export class Node {
 
   /** Forwards the waiting commands to the leader or, on the leader, proposes those for which there is space. */
   #submit(nowMs: ActiveTime): void {
-    const { leaderTerm, hasLatestState } = this.#leaderTasks;
+    const { leaderTerm } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
-    else {
-      this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.hasRoomFor(command, hasLatestState));
-      // If a `skip` command is due, no other command may enter the log before it. This proposes it as soon as possible.
-      const mayPropose = this.#skips.advance(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting);
-      if (mayPropose) this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
-      // A client that frees space through a follower can have its response before the leader has committed the delete.
-      // Near the quota, the leader would then reject its next write for lack of that space. So it commits first.
-      if (this.space.isNearQuota) this.raft.requireLeaderCommit();
-    }
+    else this.#propose(leaderTerm, nowMs);
+  }
+
+  #propose(leaderTerm: Term, nowMs: ActiveTime): void {
+    const { hasLatestState } = this.#leaderTasks;
+    this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
+    // A `skip` command raises the revision, and with it the fencing tokens. While one is due, all other commands wait.
+    const mayOthersFollow = this.#skips.proposeIfDue(this.#machine, this.#clock.hostMs, this.#proposer.isLockWaiting);
+    if (mayOthersFollow) this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+    // A follower can normally commit a delete, and respond, before the leader knows. Near the quota, the leader could
+    // then reject that client's next write for lack of the space that it has freed. So the leader commits first.
+    if (this.space.isNearQuota) this.raft.requireLeaderCommit();
   }
 
   /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
   #processReady(ready: Ready, nowMs: ActiveTime): void {
     for (const message of ready.messages) {
       // `timeoutNow` tells the successor in a leadership transfer to campaign, so the leases' TTLs are sent first.
-      if (message.type === 'timeoutNow') this.#leaderTasks.sendTtls(message.to, this.#ports);
+      if (message.type === 'timeoutNow' && this.#leaderTasks.knowsAllDeadlines) {
+        this.#leaderTasks.ttlHandover.send(message.to, this.#ports);
+      }
       this.#ports.peers.send(message.to, message);
     }
     if (ready.write !== undefined) {
@@ -315,6 +321,7 @@ export class Node {
     const leaderTasks = this.#leaderTasks;
     const { proposals } = this.#clients;
     const termBefore = machine.appliedTerm;
+    const stampBefore = machine.lessor.lastStamp;
     const startMs = this.#clock.nowMs;
     const decoded = this.#decoder.takeCached(entry);
     const applied = yield* machine.applyInSteps(entry, leaderTasks.observer, decoded);
@@ -326,8 +333,8 @@ export class Node {
     // A command that was sent in an earlier term and is still waiting can now never be applied.
     if (entry.term > termBefore) proposals.onTermApplied(entry.term, nowMs);
     for (const { origin, command, outcome } of applied) {
-      // This comes before `resolve` responds to the client, because it may restart the TTL of a new lease.
-      leaderTasks.onCommandApplied(command, outcome.ok && tookSeveralTurns);
+      if (outcome.ok && tookSeveralTurns) leaderTasks.restartGrantedTtls(command, stampBefore);
+      leaderTasks.onCommandApplied(command);
       this.#proposer.onCommandApplied(origin);
       proposals.resolve(origin, outcome);
       if (!outcome.ok) continue;
@@ -336,28 +343,35 @@ export class Node {
     }
     if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
     // The promotion depends on what `recovery` has just seen. The watchers come last, because they can take more turns.
-    leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
+    leaderTasks.promoteIfDue(entry, termBefore);
     yield* this.watchHub.advanceInSteps();
   }
 
-  /** Schedules the next turn. Unless an entry is left partly applied, first completes reads and flushes the backend. */
-  #finishTurn(didApply: boolean, nowMs: ActiveTime): void {
-    if (this.#applier.busy) {
-      this.#wake();
-      return;
-    }
+  /** Completes reads and flushes the backend, unless an entry is left partly applied. */
+  #finishTurn(nowMs: ActiveTime): void {
+    if (this.#applier.busy) return;
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
     this.#proposer.finishTurn(nowMs);
-    if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);
-    if (this.#backendWriter.writing) this.health.backend.writeStarted(nowMs);
-    const hasInput = this.queue.length > 0 || this.#decoder.hasPending || this.#installer.loading;
-    if (hasInput || this.#leaderTasks.hasPendingWork || (didApply && this.#hasUnblockedWork())) this.#wake();
+    if (this.#installer.installing || this.#backendWriter.writing) return;
+    this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);
+    const hasStartedWrite = this.#backendWriter.writing;
+    if (hasStartedWrite) this.health.backend.writeStarted(nowMs);
+  }
+
+  #scheduleNextTurn(didApply: boolean): void {
+    if (this.#hasLeftoverWork() || (didApply && this.#hasUnblockedWork())) this.#wake();
     else this.#leaderTasks.scheduleWake(this.#ports);
   }
 
-  /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
+  /** Whether inputs are left, or some part has reached its limit for one turn. */
+  #hasLeftoverWork(): boolean {
+    if (this.#applier.busy || this.queue.length > 0) return true;
+    return this.#decoder.hasPending || this.#installer.loading || this.#leaderTasks.hasLeftoverWork;
+  }
+
+  /** Entries are applied at the end of a turn. This tells whether work waits that they may have unblocked. */
   #hasUnblockedWork(): boolean {
-    return this.#proposer.waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
+    return this.#proposer.waiting > 0 || this.#leaderTasks.hasUnblockedWork || this.raft.hasCommitted;
   }
 
   /** The term in which this member is the primary lessor, or undefined (L3). */
@@ -461,7 +475,8 @@ export class Node {
   }
 
   #handleMessage(message: PeerMessage, nowMs: ActiveTime): void {
-    if (!this.health.shouldAccept(message)) return;
+    this.health.onMessage(message);
+    if (this.health.isFromLeaderBeingReplaced(message)) return;
     switch (message.type) {
       case 'health':
         this.health.receive(message, this.#applier.busy);
@@ -476,7 +491,7 @@ export class Node {
         // authentication was enabled, and would let anyone renew a lease. So its queries are dropped (A1).
         if (this.#machine.users.enabled && this.raft.isReplicationPaused(message.from)) break;
         // These queries can reach the primary at once, and an earlier input of this turn may have ended its term.
-        this.#syncLeadership(nowMs);
+        this.#handleLeaderChange(nowMs);
         this.#leaderTasks.receiveQueries(message, this.#ports);
         break;
       case 'forwardRejection':
@@ -484,7 +499,7 @@ export class Node {
         this.#clients.handleLeaderResponse(message, nowMs);
         break;
       case 'ttlTransfer':
-        this.#leaderTasks.receiveTtls(message);
+        this.#leaderTasks.ttlHandover.receive(message);
         break;
       default:
         if (isDigestMessage(message)) this.corruptionChecker.receive(message, this.#machine);
@@ -498,7 +513,7 @@ export class Node {
       if (message.type === 'append') this.raft.step(message);
       else if (!this.rejectsClients) {
         const { leaderTerm, hasLatestState } = this.#leaderTasks;
-        const noSpace = (command: Command): boolean => !this.space.hasRoomFor(command, hasLatestState);
+        const noSpace = (command: Command): boolean => !this.space.admit(command, hasLatestState);
         for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands)) {
           this.#ports.peers.send(message.from, rejection);
         }
@@ -523,16 +538,15 @@ export class Node {
    * Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. Forwarded commands are
    * valid for one term's leader only, so they are dropped, even if this member leads the new term too.
    */
-  #syncLeadership(nowMs: ActiveTime): void {
-    this.#syncRole(nowMs);
-    if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
-    const hasTermOrLeaderChanged = this.#clients.syncLeader(this.raft, nowMs);
-    if (hasTermOrLeaderChanged) this.#proposer.forwards.clear();
+  #handleLeaderChange(nowMs: ActiveTime): void {
+    this.#demoteIfDeposed(nowMs);
+    const hasChanged = this.#clients.redirectIfLeaderChanged(this.raft, nowMs);
+    if (hasChanged || this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
   }
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
-  #syncRole(nowMs: ActiveTime): void {
-    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+  #demoteIfDeposed(nowMs: ActiveTime): void {
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.demoteIfDeposed(), this.raft.term, nowMs);
   }
 
   /**
@@ -540,7 +554,7 @@ export class Node {
    * renewal, so the role is checked again immediately before (L3).
    */
   #respondToLeaseQueries(nowMs: ActiveTime): void {
-    this.#syncRole(nowMs);
+    this.#demoteIfDeposed(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
@@ -559,13 +573,13 @@ export class Node {
     // A leader needs its state, and Raft would not install the snapshot on a member that has halted or is as far. The
     // state is then kept, and the snapshot is loaded beside it as usual.
     if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
-    this.corruptionChecker.suspend('noLeader');
+    this.corruptionChecker.suspendForMissingState();
     this.#replaceMachine(new StateMachine(), nowMs);
   }
 
   #replaceMachine(machine: StateMachine, nowMs: ActiveTime): void {
     this.#machine = this.#applier.attach(machine);
-    this.#syncRole(nowMs);
+    this.#demoteIfDeposed(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();
     this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
   }

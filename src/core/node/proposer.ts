@@ -16,11 +16,14 @@ import { type MemberId, NO_MEMBER, type Term } from '../raft/entry.ts';
 import { isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
 import { putsLockKey, someLeasedPut } from '../state/lock/lock-leases.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 import { encodeCommand, packCommands } from '../store/commands/codec.ts';
 import type { Command, Origin } from '../store/commands/command.ts';
+import { FormatGate } from './leader/format-gate.ts';
 import { ForwardQueue, type OutgoingCommand } from './leader/forward-queue.ts';
 import { GroupCommit } from './leader/group-commit.ts';
 import type { LeaderTasks } from './leader/leader-tasks.ts';
+import { MemberLists } from './leader/member-lists.ts';
 import { MembershipChanges } from './leader/membership-changes.ts';
 import type { NodeOptions } from './options.ts';
 import type { Ports } from './ports.ts';
@@ -63,6 +66,8 @@ export class Proposer {
   /** Clients' commands applied in this turn. */
   #appliedCommands = 0;
   readonly #groupCommit: GroupCommit;
+  readonly #memberLists: MemberLists;
+  readonly #formatGate: FormatGate;
   readonly membershipChanges: MembershipChanges;
   readonly #proposals: Proposals;
   readonly #leaseQueries: LeaseQueries;
@@ -77,7 +82,9 @@ export class Proposer {
     this.#proposals = proposals;
     this.#leaseQueries = leaseQueries;
     this.#groupCommit = new GroupCommit(ports);
-    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, options);
+    this.#memberLists = new MemberLists(raft, ports.peers);
+    this.#formatGate = new FormatGate(raft, ports.peers, proposals, this.#memberLists);
+    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, this.#memberLists, options);
   }
 
   /** The number of client commands that have yet to be proposed or forwarded. */
@@ -129,6 +136,14 @@ export class Proposer {
     return proposed === items.length;
   }
 
+  /** Does the work that depends on the member list. Call it once per turn, after `propose` or `forward`. */
+  advanceMembership(machine: StateMachine): void {
+    this.#memberLists.readApplied(machine);
+    this.#formatGate.advance(machine);
+    if (this.#raft.role === 'leader') this.membershipChanges.advance(machine);
+    this.#memberLists.updateTransport();
+  }
+
   /** Counts an applied client command for `GroupCommit`. The leader's own commands have sequence number 0. */
   onCommandApplied({ seq }: Origin): void {
     if (seq !== 0) this.#appliedCommands++;
@@ -150,8 +165,7 @@ export class Proposer {
       const commands = batch.map(({ encoded }) => encoded);
       this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
       this.#proposals.markSent(batch.length, envelope.term);
-      // An older leader would silently drop a command that it cannot decode, so this fails such a command.
-      this.membershipChanges.onForwarded(batch[0] as Proposal, to);
+      this.#formatGate.onForwarded(batch[0] as Proposal, to);
     }
     this.#forwardQueries(nowMs);
   }
@@ -178,7 +192,7 @@ export class Proposer {
         consumed++;
         continue;
       }
-      if (this.membershipChanges.rejectIfUnsupported(first, encoded)) {
+      if (this.#formatGate.rejectIfUnsupported(first, encoded)) {
         consumed++;
         continue;
       }
@@ -206,7 +220,8 @@ export class Proposer {
     while (end < items.length) {
       const { command, encoded } = items[end] as T;
       bytes += encoded.length;
-      if (end > start && (bytes > bytesMax || this.membershipChanges.needsFormatCheck(command))) break;
+      const mustBeginBatch = command.type === 'changeMember' || this.#formatGate.needsCheck(command);
+      if (end > start && (bytes > bytesMax || mustBeginBatch)) break;
       end++;
     }
     return items.slice(start, end);

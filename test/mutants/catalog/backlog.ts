@@ -1,11 +1,19 @@
 /** Planted bugs in renewals that overtake unapplied entries: they wait needlessly, or not long enough. */
 import { edit, type Mutant } from '../mutant.ts';
 
+const gate = 'src/core/lessor/primary/renewal-gate.ts';
+
 export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL1',
     what: 'every renewal waits for the read index',
-    edits: [edit('src/core/lessor/primary/primary.ts', ' && this.#needsReadIndex(query, slot)', '')],
+    edits: [
+      edit(
+        gate,
+        '    const { kind, id } = query;\n',
+        "    const { kind, id } = query;\n    if (kind === 'keepAlive') return true;\n",
+      ),
+    ],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-during-long-command'],
   },
@@ -25,7 +33,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL3',
     what: 'a clear counts only when it is applied',
-    edits: [edit('src/core/lessor/primary/primary.ts', 'if (decisions.hasCommittedClear(slot)) return undefined;', '')],
+    edits: [edit(gate, "'committedClear') return undefined;", "'committedClear') return 'decision';")],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-during-long-command'],
   },
@@ -38,6 +46,7 @@ export const backlogMutants: readonly Mutant[] = [
         '(this.#codes.get(slot) & ~CODES.checkpoint) === NONE',
         '!this.has(slot)',
       ),
+      edit(gate, "pending === 'expire' || ", "pending === 'checkpoint' || pending === 'expire' || "),
     ],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-behind-checkpoint'],
@@ -52,7 +61,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     id: 'BL6',
     what: 'a renewal overtakes the write that removes the last key of its lease',
-    edits: [edit('src/core/lessor/primary/primary.ts', 'this.#writes.mayWrite(key)', "key === ''")],
+    edits: [edit(gate, 'this.#writes.mayWrite(key)', "key === ''")],
     caughtBy: ['L2'],
     searches: ['scenario:follower-applies-first'],
   },

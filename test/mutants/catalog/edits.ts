@@ -1,7 +1,7 @@
 /** Edits shared by several mutants. */
 import { edit } from '../mutant.ts';
 
-const primary = 'src/core/lessor/primary/primary.ts';
+const gate = 'src/core/lessor/primary/renewal-gate.ts';
 const leaseApply = 'src/core/lessor/apply.ts';
 const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
 const forwards = 'src/core/node/leader/forward-queue.ts';
@@ -38,9 +38,9 @@ export const unstampedExpire = [
 
 /** Treats every query as confirmed by a quorum on arrival. */
 export const noRound = edit(
-  primary,
-  '    this.#queries.push(query);\n    const leaderState = this.#leaderState;\n',
-  '    this.#queries.push(query);\n    this.#queries.confirmRound(query.ticket, this.#applied);\n    const leaderState = this.#leaderState;\n',
+  gate,
+  '    this.#queries.push(query);\n',
+  "    this.#queries.push(query);\n    if (query.kind === 'keepAlive') this.#queries.confirmRound(query.ticket, this.#applied);\n",
 );
 
 /**
@@ -48,20 +48,18 @@ export const noRound = edit(
  * applied.
  */
 export const promotedLate = [
-  edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  #wonTerm = 0;\n  #demotedTerm = 0;\n'),
+  edit(leaderTasks, '  #mayDecide = false;\n', '  #mayDecide = false;\n  #wonTerm = 0;\n  #demotedTerm = 0;\n'),
   edit(
     leaderTasks,
-    '  syncRole(): readonly QueryKey[] {\n',
-    '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined) this.#wonTerm = this.leaderTerm;\n    else if (this.#demotedTerm >= this.#wonTerm) return this.#unticketed.splice(0).map((query) => query.key);\n    else this.#demotedTerm = this.#wonTerm;\n',
+    '  demoteIfDeposed(): readonly QueryKey[] {\n',
+    '  demoteIfDeposed(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined) this.#wonTerm = this.leaderTerm;\n    else if (this.#demotedTerm >= this.#wonTerm) return this.#unticketed.splice(0).map((query) => query.key);\n    else this.#demotedTerm = this.#wonTerm;\n',
   ),
   edit(
     leaderTasks,
-    'if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm)',
+    'if (entry.term !== this.leaderTerm || this.#isPrimary())',
     'if (this.#wonTerm === 0 || entry.term !== this.#wonTerm || this.primary.term === entry.term)',
   ),
 ];
 
 /** A pending checkpoint does not make a renewal wait. */
-export const ignorePendingCheckpoint = [
-  edit(primary, 'decisions.has(slot) || this.#table.remainingMsAt(slot) > 0', 'this.#table.remainingMsAt(slot) > 0'),
-];
+export const ignorePendingCheckpoint = [edit(gate, "pending === 'checkpoint' || ", '')];

@@ -2,6 +2,7 @@
 import { type Edit, edit, type Mutant } from '../mutant.ts';
 
 const newcomer = 'src/core/node/enrollment/newcomer.ts';
+const agreement = 'src/core/node/enrollment/founding-agreement.ts';
 const claim = 'src/core/raft/confchange/claim.ts';
 const member = 'src/server/enrollment/enrolled-member.ts';
 
@@ -45,30 +46,30 @@ export const enrollmentMutants: readonly Mutant[] = [
     'the right to found never ends',
     ['S13'],
     edit(newcomer, 'wallMs() < foundUntilMs && ', ''),
-    edit(newcomer, "    if (wallMs() >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };\n", ''),
+    edit(
+      newcomer,
+      "    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'mayNotFound' });\n",
+      '',
+    ),
   ),
   mutant('CF4', "only the founder's clock is checked", ['S13'], edit(newcomer, 'wallMs() < foundUntilMs && ', '')),
   mutant(
     'CF5',
     'a member reports the same founding ID to two founders',
     ['S13'],
-    edit(
-      newcomer,
-      '      this.#foundingId = this.options.newId();',
-      '      this.#foundingId ??= this.options.newId();',
-    ),
+    edit(agreement, '      this.#foundingId = this.#store.newId();', '      this.#foundingId ??= this.#store.newId();'),
   ),
   mutant(
     'CF6',
     'one round of founding IDs is enough',
     ['S13'],
-    edit(newcomer, 'if (this.#collectedIds !== collectedIds) return', 'if (collectedIds === undefined) return'),
+    edit(newcomer, ' && previous.ids.join() === ids.join()', ''),
   ),
   mutant(
     'CF7',
     'a founding ID is not saved',
     ['V15'],
-    edit(newcomer, '      this.options.saveFoundingId(this.#foundingId);\n', ''),
+    edit(agreement, '      this.#store.saveFoundingId(this.#foundingId);\n', ''),
   ),
   mutant(
     'CF8',
@@ -76,7 +77,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['K3', 'S1', 'S15', 'R13', 'R17'],
     edit(
       newcomer,
-      '      const memberId = membership.change === undefined ? this.#foundingId : this.#id;',
+      '      const memberId = membership.change === undefined ? this.#agreement.foundingId : this.#id;',
       '      const memberId = cluster.occupant || this.#id;',
     ),
   ),
@@ -179,14 +180,15 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['S14'],
     edit(
       'src/core/node/leader/membership-changes.ts',
-      '    const { authorizer } = machine;\n',
-      `    const { authorizer } = machine;
+      '  advance(machine: StateMachine): void {\n',
+      `  advance(machine: StateMachine): void {
     const now = this.#raft.status();
     const silent = now.followers.find(({ silentTicks }) => silentTicks >= 30);
-    const list = now.membership ?? this.#applied;
+    const list = now.membership ?? this.#lists.applied;
     if (silent !== undefined && list !== undefined && now.canChangeConfiguration) {
       const removal = { action: 'remove', member: silent.member, peerUrls: [] } as const;
-      this.#propose(applyConfChange(list, removal, this.#changeContext(now, machine), { member: now.id, boot: 0, seq: 0 }));
+      const next = applyConfChange(list, removal, this.#changeContext(now, machine), { member: now.id, boot: 0, seq: 0 });
+      if (typeof next !== 'string') this.#propose(next);
     }
 `,
     ),

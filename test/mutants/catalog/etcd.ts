@@ -10,6 +10,7 @@ import {
   unstampedExpire,
 } from './edits.ts';
 
+const gate = 'src/core/lessor/primary/renewal-gate.ts';
 const primary = 'src/core/lessor/primary/primary.ts';
 const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
 const proposer = 'src/core/node/proposer.ts';
@@ -52,7 +53,7 @@ export const etcdMutants: readonly Mutant[] = [
         '    this.raft.tick();\n',
         '    this.raft.tick();\n    this.#leaderTasks.activeUntilMs = this.#clock.dueMs + 300;\n',
       ),
-      edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  activeUntilMs = 0;\n'),
+      edit(leaderTasks, '  #mayDecide = false;\n', '  #mayDecide = false;\n  activeUntilMs = 0;\n'),
       edit(
         leaderTasks,
         '      this.#passToPrimary(query);\n    }\n',
@@ -86,9 +87,10 @@ export const etcdMutants: readonly Mutant[] = [
       ...promotedLate,
       edit(
         leaderTasks,
-        '    if (term === undefined || term !== this.leaderTerm) return [];\n    // As in etcd, a CORRUPT',
-        '    if (term === undefined) return [];\n    // As in etcd, a CORRUPT',
+        '    if (!this.#isPrimary()) return [];\n    // As in etcd, a CORRUPT',
+        '    if (!this.#isPromoted()) return [];\n    // As in etcd, a CORRUPT',
       ),
+      edit(leaderTasks, 'decide(this.#raft.term)', 'decide(this.primary.term as Term)'),
       edit(
         'src/core/node/node.ts',
         'this.#proposer.forward(nowMs);',
@@ -128,7 +130,7 @@ export const etcdMutants: readonly Mutant[] = [
     what: 'a leader acknowledges keep-alives until CheckQuorum fails, even across a transfer',
     edits: [
       noRound,
-      edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', ''),
+      edit(leaderTasks, '    if (this.ttlHandover.pausesResponses) return [];\n', ''),
       edit(
         'src/core/lessor/primary/primary.ts',
         'renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs),',
@@ -155,20 +157,20 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '  #stampBefore = 0;\n',
-        "  #stampBefore = 0;\n  readonly #late: ReturnType<Primary<QueryKey>['takeResponses']> = [];\n",
+        '  #mayDecide = false;\n',
+        "  #mayDecide = false;\n  readonly #late: ReturnType<Primary<QueryKey>['takeResponses']> = [];\n",
       ),
       edit(
         leaderTasks,
-        '    if (!this.#isPrimary()) return [];\n    if (this.#areResponsesPaused',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary()) return [];\n    if (this.#areResponsesPaused',
+        '    if (!this.#isPrimary()) return [];\n    if (this.ttlHandover.pausesResponses',
+        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary()) return [];\n    if (this.ttlHandover.pausesResponses',
       ),
       edit(
         primary,
         '  takeResponses(leaseMs',
         `  /** etcd's lessor.Renew, after the clear has failed. */
   blockedRenewals(): AddressedResponse<Key>[] {
-    return this.#queries.blockedRenewals().map(({ key, id }) => {
+    return this.#gate.blockedRenewals().map(({ key, id }) => {
       const grantedMs = this.#table.grantedMsAt(this.#table.slotOf(id));
       return { key, response: { type: 'alive', grantedMs, remainingMs: grantedMs } };
     });
@@ -176,6 +178,7 @@ export const etcdMutants: readonly Mutant[] = [
 
   takeResponses(leaseMs`,
       ),
+      edit(gate, '  stats()', '  readonly blockedRenewals = () => this.#queries.blockedRenewals();\n\n  stats()'),
       edit(
         'src/core/lessor/primary/query-queue.ts',
         '  /** Removes and returns every query that waits. */\n',
@@ -190,7 +193,7 @@ export const etcdMutants: readonly Mutant[] = [
     what: 'a checkpoint decided before a renewal is applied after it',
     edits: [
       ...ignorePendingCheckpoint,
-      edit(primary, "return 'checkpoint';", "return decisions.has(slot) ? undefined : 'checkpoint';"),
+      edit(gate, "return 'checkpoint';", "return decisions.has(slot) ? undefined : 'checkpoint';"),
     ],
     caughtBy: ['L6', 'L1'],
     searches: ['scenario:checkpoint-in-flight', 'scenario:model-4', 'sim:leases', 'sim:usual'],

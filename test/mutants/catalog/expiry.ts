@@ -42,9 +42,9 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
+        '    expiry.scheduleNoEarlierThan(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
         `    const grantedAtMs = (this.#table as unknown as { wallMs: number[] }).wallMs[slot] ?? Date.now();
-    expiry.track(slot, Math.max(1, this.#fallbackDeadlineMs(slot, leaseMs) + grantedAtMs - Date.now()));
+    expiry.scheduleNoEarlierThan(slot, Math.max(1, this.#fallbackDeadlineMs(slot, leaseMs) + grantedAtMs - Date.now()));
 `,
       ),
     ],
@@ -73,7 +73,7 @@ export const expiryMutants: readonly Mutant[] = [
       }, dueMs - this.#readMs),
     );`,
       ),
-      edit(expiry, '  track(slot: number', '  #readMs = 0;\n  track(slot: number'),
+      edit(expiry, '  scheduleNoEarlierThan(slot: number', '  #readMs = 0;\n  scheduleNoEarlierThan(slot: number'),
       edit(expiry, '    this.#restoreRequeued();\n', '    this.#readMs = dueMs;\n    this.#restoreRequeued();\n'),
     ],
     caughtBy: ['L1', 'L11'],
@@ -153,11 +153,11 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'M42',
     what: 'a promotion dates deadlines from the beginning of the campaign',
     edits: [
-      edit(leaderTasks, '  #stampBefore = 0;\n', '  #stampBefore = 0;\n  #campaignMs: number | undefined;\n'),
+      edit(leaderTasks, '  #mayDecide = false;\n', '  #mayDecide = false;\n  #campaignMs: number | undefined;\n'),
       edit(
         leaderTasks,
-        '  syncRole(): readonly QueryKey[] {\n',
-        "  syncRole(): readonly QueryKey[] {\n    if (this.#raft.role === 'follower' && this.#raft.leader !== 0n) this.#campaignMs = undefined;\n    if (this.#raft.role === 'preCandidate') this.#campaignMs ??= this.#clock.leaseMs;\n",
+        '  demoteIfDeposed(): readonly QueryKey[] {\n',
+        "  demoteIfDeposed(): readonly QueryKey[] {\n    if (this.#raft.role === 'follower' && this.#raft.leader !== 0n) this.#campaignMs = undefined;\n    if (this.#raft.role === 'preCandidate') this.#campaignMs ??= this.#clock.leaseMs;\n",
       ),
       edit(
         leaderTasks,
@@ -197,8 +197,8 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
-        '    expiry.track(slot, this.#kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs)));\n',
+        '    expiry.scheduleNoEarlierThan(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
+        '    expiry.scheduleNoEarlierThan(slot, this.#kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs)));\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
@@ -271,7 +271,7 @@ export const expiryMutants: readonly Mutant[] = [
   {
     id: 'E5',
     what: 'the TTL of a renewal that waited for an entry counts from its arrival',
-    edits: [edit(primary, 'query.hasWaited === true ? leaseMs : query.receiptMs', 'query.receiptMs')],
+    edits: [edit(primary, 'query.hasWaitedForEntry ? leaseMs : query.receiptMs', 'query.receiptMs')],
     caughtBy: ['L12'],
     searches: ['scenario:renewal-outwaits-ttl'],
   },

@@ -138,7 +138,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC17',
     what: 'a renewal that waited for its grant also waits for the rest of its read index',
-    edits: [edit('src/core/lessor/primary/query-queue.ts', 'if (this.#resumed.size > 0) this.#moveResumed();', '')],
+    edits: [edit('src/core/lessor/primary/query-queue.ts', 'this.#deferred.moveResumedTo(this.#toReexamine);', '')],
     caughtBy: ['L19'],
     searches: ['scenario:renewed-before-leader-grants'],
   },

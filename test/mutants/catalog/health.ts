@@ -26,9 +26,9 @@ export const healthMutants: readonly Mutant[] = [
     'P3',
     'a follower that reaches a majority but not the leader keeps its clients',
     'sim:degraded',
-    'src/core/node/health/health.ts',
-    'if (!hasQuorum(configuration, isReachable)) return true;',
-    'return !hasQuorum(configuration, isReachable);',
+    'src/core/node/health/cut-off.ts',
+    "if (!this.#hasQuorumOf('isReachable')) return true;",
+    "return !this.#hasQuorumOf('isReachable');",
   ),
   mutant(
     'P4',

@@ -7,13 +7,13 @@ const leaseApply = 'src/core/lessor/apply.ts';
 const noRescheduleAfterSkip = [
   edit(
     checkpoints,
-    '      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));\n',
+    '      this.#wheel.set(slot, addMs(asLeaseTime(dueMs), checkpointIntervalMs(grantedMs)));\n',
     '      this.#wheel.take(slot);\n',
   ),
   edit(
     checkpoints,
     "      this.#decisions.add(slot, 'checkpoint', stamp);\n",
-    "      this.#decisions.add(slot, 'checkpoint', stamp);\n      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));\n",
+    "      this.#decisions.add(slot, 'checkpoint', stamp);\n      this.#wheel.set(slot, addMs(asLeaseTime(dueMs), checkpointIntervalMs(grantedMs)));\n",
   ),
 ];
 
@@ -251,9 +251,7 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M90',
     what: 'a txn that takes several turns renews an existing lease whose id it declares',
-    edits: [
-      edit('src/core/node/leader/leader-tasks.ts', ' && this.#machine.lessor.stampAt(slot) > this.#stampBefore', ''),
-    ],
+    edits: [edit('src/core/node/leader/leader-tasks.ts', ' && this.#machine.lessor.stampAt(slot) > stampBefore', '')],
     caughtBy: ['L4', 'L6'],
     searches: ['sim:beyond'],
   },

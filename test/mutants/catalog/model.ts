@@ -4,7 +4,7 @@
  */
 import { edit, type Mutant } from '../mutant.ts';
 
-const primary = 'src/core/lessor/primary/primary.ts';
+const gate = 'src/core/lessor/primary/renewal-gate.ts';
 const leaderTasks = 'src/core/node/leader/leader-tasks.ts';
 
 export const modelMutants: readonly Mutant[] = [
@@ -26,7 +26,7 @@ export const modelMutants: readonly Mutant[] = [
         '  has(slot: number',
         '  expires(slot: number): boolean {\n    return this.#codes.get(slot) === CODES.expire;\n  }\n\n  has(slot: number',
       ),
-      edit(primary, "return 'decision';", "return decisions.expires(slot) ? undefined : 'decision';"),
+      edit(gate, "return 'decision';", "return decisions.expires(slot) ? undefined : 'decision';"),
     ],
     caughtBy: ['L1', 'L2'],
     searches: ['scenario:model-7', 'sim:leases', 'sim:usual'],
@@ -37,8 +37,8 @@ export const modelMutants: readonly Mutant[] = [
     edits: [
       edit(
         leaderTasks,
-        '  syncRole(): readonly QueryKey[] {\n',
-        '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs, this.#clock.dueMs);\n      this.#isPromoting = true;\n    }\n',
+        '  demoteIfDeposed(): readonly QueryKey[] {\n',
+        '  demoteIfDeposed(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs, this.#clock.dueMs);\n      this.#isPromoting = true;\n    }\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'R12', 'L13'],
@@ -47,7 +47,7 @@ export const modelMutants: readonly Mutant[] = [
   {
     id: 'C17',
     what: 'a keep-alive is acknowledged while a revoke of its lease is in flight',
-    edits: [edit(primary, "if (this.#revokes.precedes(query.id, query.arrival ?? 0)) return 'revoke';", '')],
+    edits: [edit(gate, "if (this.#revokes.precedes(query.id, query.arrivalNumber)) return 'revoke';", '')],
     caughtBy: ['L2'],
     searches: ['scenario:model-17', 'sim:leases', 'sim:usual'],
   },

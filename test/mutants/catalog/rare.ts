@@ -54,7 +54,7 @@ export const rareMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/lessor/primary/primary.ts',
-        '    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);\n    this.#queries.unblock(slot);',
+        '    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);\n    this.#gate.unblock(slot);',
         '    if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);',
       ),
     ],

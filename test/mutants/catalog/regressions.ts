@@ -66,7 +66,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'a member that was cut off serves again as soon as one slow round trip succeeds',
       'V13',
-      edit('src/core/node/health/health.ts', 'addMs(nowMs, returnDelayTimeouts * this.#timeoutMs)', 'nowMs'),
+      edit('src/core/node/health/cut-off.ts', 'addMs(nowMs, returnDelayTimeouts * this.#timeoutMs)', 'nowMs'),
     ),
   ),
   pair(
@@ -75,7 +75,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'followers try to replace a slow leader at different times, and ignore it for too long',
       'V13',
-      edit(leaderMonitor, 'if (peers.get(this.#raft.leader)?.isTimely === false)', 'if (false)'),
+      edit(leaderMonitor, 'if (peers.get(this.#raft.leader)?.wasTimelyLately === false)', 'if (false)'),
       edit(leaderMonitor, 'ignoreIntervals = 3', 'ignoreIntervals = reportsPerTimeout'),
       edit(leaderMonitor, 'retryIntervals = reportsPerTimeout', 'retryIntervals = 4 * reportsPerTimeout'),
     ),

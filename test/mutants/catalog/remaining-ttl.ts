@@ -9,7 +9,7 @@ export const remainingTtlMutants: readonly Mutant[] = [
   {
     id: 'T1',
     what: 'a leader acknowledges renewals after it has transferred the TTLs',
-    edits: [edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', '')],
+    edits: [edit(leaderTasks, '    if (this.ttlHandover.pausesResponses) return [];\n', '')],
     caughtBy: ['L1', 'L6', 'L3'],
     searches: ['scenario:renewed-during-transfer', 'sim:leases', 'sim:usual'],
   },

@@ -3,6 +3,7 @@
 import { edit, type Mutant } from '../mutant.ts';
 import { ignorePendingCheckpoint, noRound } from './edits.ts';
 
+const gate = 'src/core/lessor/primary/renewal-gate.ts';
 const primary = 'src/core/lessor/primary/primary.ts';
 const expiry = 'src/core/lessor/primary/expiry.ts';
 const queryQueue = 'src/core/lessor/primary/query-queue.ts';
@@ -18,25 +19,21 @@ const decreasingDeadline = [
 /** A renewal that waits does not move the deadline. */
 const noPostpone = edit(
   primary,
-  '    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));\n    leaderState.checkpoints.postpone(slot, query.receiptMs);\n',
+  '    leaderState.expiry.extendProvisionally(slot, renewalDeadlineMs(query.receiptMs, grantedMs));\n    leaderState.checkpoints.onRenewalReceived(slot, query.receiptMs);\n',
   '',
 );
 /** Acknowledges a renewal once its clear is applied, without checking the conditions again. */
 const noRecheckAfterClear = [
-  edit(
-    primary,
-    '  #dueMs: DueTime = TIME_ZERO;\n',
-    '  #dueMs: DueTime = TIME_ZERO;\n  readonly #permitted = new Set<number>();\n',
-  ),
+  edit(gate, '  #applied: Index = 0;\n', '  #applied: Index = 0;\n  readonly permitted = new Set<number>();\n'),
   edit(
     primary,
     "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease must have no checkpoint');\n",
-    '    if (this.term !== undefined) this.#permitted.add(slot);\n',
+    '    if (this.term !== undefined) this.#gate.permitted.add(slot);\n',
   ),
   edit(
-    primary,
-    '): Obstacle | undefined {\n',
-    '): Obstacle | undefined {\n    if (this.#permitted.delete(slot)) return undefined;\n',
+    gate,
+    "if (query.kind === 'timeToLive') return undefined;",
+    "if (query.kind === 'timeToLive' || this.permitted.delete(slot)) return undefined;",
   ),
 ];
 
@@ -51,7 +48,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M23',
     what: 'a keep-alive is acknowledged without waiting for its clear (as in etcd)',
-    edits: [edit(primary, "return 'checkpoint';", 'return undefined;')],
+    edits: [edit(gate, "return 'checkpoint';", 'return undefined;')],
     caughtBy: ['L1', 'L6'],
     searches: ['scenario:cut-at-every-stage', 'scenario:model-5', 'sim:leases', 'sim:usual'],
   },
@@ -76,8 +73,8 @@ export const renewalMutants: readonly Mutant[] = [
       ...decreasingDeadline,
       edit(
         queryQueue,
-        'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));',
-        'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end)).reverse();',
+        'const ready = reexamined.concat(deferred, this.#confirmed.slice(this.#start, end));',
+        'const ready = reexamined.concat(deferred, this.#confirmed.slice(this.#start, end)).reverse();',
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
@@ -126,10 +123,11 @@ export const renewalMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '  #dueMs: DueTime = TIME_ZERO;\n',
-        '  #dueMs: DueTime = TIME_ZERO;\n  waiting: Set<LeaseId> = new Set();\n',
+        '  readonly #gate:',
+        '  set waiting(ids: Set<LeaseId>) {\n    this.#gate.waiting = ids;\n  }\n  readonly #gate:',
       ),
-      edit(primary, "return 'decision';", "return this.waiting.has(query.id) ? undefined : 'decision';"),
+      edit(gate, '  #applied: Index = 0;\n', '  #applied: Index = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
+      edit(gate, "return 'decision';", "return this.waiting.has(query.id) ? undefined : 'decision';"),
     ],
     caughtBy: ['L1', 'L2', 'L11'],
     searches: ['scenario:model-8', 'sim:leases', 'sim:usual'],
@@ -137,7 +135,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M47',
     what: 'a lease is reported gone before the read index is applied',
-    edits: [edit(primary, ' || slot === NO_SLOT || ', ' || ')],
+    edits: [edit(gate, ' || slot === NO_SLOT || ', ' || ')],
     caughtBy: ['L2-mirror'],
     searches: ['scenario:model-18', 'sim:usual'],
   },

@@ -230,7 +230,7 @@ export const modelCases: readonly ModelCase[] = [
     name: 'a promotion dated from the campaign',
     script: (model, { a, b, c }) => {
       Object.assign(b.raft, { role: 'preCandidate', leader: 0n });
-      b.leaderTasks.syncRole();
+      b.leaderTasks.demoteIfDeposed();
       model.advancePastDeadline();
       model.keepAlive(a);
       const round = model.round(a, c);

@@ -92,7 +92,7 @@ export class LeaseModel {
     candidate.match.clear();
     for (const member of [candidate, ...voters]) member.raft.leader = candidate.id;
     this.#appendEmpty(candidate);
-    this.#syncRole(candidate);
+    this.#demoteIfDeposed(candidate);
   }
 
   /**
@@ -176,7 +176,7 @@ export class LeaseModel {
 
   /** Lets the leader propose its due expirations, checkpoints and clears. */
   decide(leader: ModelMember): void {
-    this.#syncRole(leader);
+    this.#demoteIfDeposed(leader);
     leader.leaderTasks.continuePromotion();
     if (leader.leaderTasks.leaderTerm === undefined) {
       leader.proposer.forward(leader.clock.nowMs);
@@ -196,14 +196,14 @@ export class LeaseModel {
 
   /** Applies what the member knows to be committed, as far as `upTo`. */
   apply(member: ModelMember, upTo = member.commit): void {
-    this.#syncRole(member);
+    this.#demoteIfDeposed(member);
     while (member.machine.appliedIndex < Math.min(upTo, member.commit)) {
       const entry = member.log[member.machine.appliedIndex] as Entry;
       const { appliedTerm } = member.machine;
       for (const { command } of member.machine.apply(entry, member.leaderTasks.observer)) {
         member.leaderTasks.onCommandApplied(command);
       }
-      member.leaderTasks.finishEntryAndMaybePromote(entry, appliedTerm);
+      member.leaderTasks.promoteIfDue(entry, appliedTerm);
       member.leaderTasks.continuePromotion();
     }
     member.leaderTasks.appliedTo(member.machine.appliedIndex);
@@ -212,7 +212,7 @@ export class LeaseModel {
   /** Delivers a keep-alive to the leader without delay. */
   keepAlive(leader: ModelMember, id = leaseId): ModelKeepAlive {
     const keepAlive = this.#checker.recordRequest(id, this.#nowMs);
-    this.#syncRole(leader);
+    this.#demoteIfDeposed(leader);
     const seq = ++this.#seq;
     this.#requests.set(`${leader.id}/${seq}`, keepAlive);
     leader.leaderTasks.submitQuery(leader.id, 1, { seq, kind: 'keepAlive', id });
@@ -222,7 +222,7 @@ export class LeaseModel {
 
   /** Sends and checks the responses that are ready. */
   respond(leader: ModelMember): void {
-    this.#syncRole(leader);
+    this.#demoteIfDeposed(leader);
     for (const { key, response: respond } of leader.leaderTasks.takeResponses()) {
       const keepAlive = this.#requests.get(`${leader.id}/${key.seq}`);
       if (keepAlive !== undefined) {
@@ -238,7 +238,7 @@ export class LeaseModel {
     member.raft.term = term;
     member.raft.role = 'follower';
     member.raft.leader = 0n;
-    this.#syncRole(member);
+    this.#demoteIfDeposed(member);
   }
 
   /** Exchanges terms. Returns false if the leader had to step down. */
@@ -248,8 +248,8 @@ export class LeaseModel {
     return leader.raft.role === 'leader';
   }
 
-  #syncRole(member: ModelMember): void {
-    member.leaderTasks.syncRole();
+  #demoteIfDeposed(member: ModelMember): void {
+    member.leaderTasks.demoteIfDeposed();
   }
 }
 

@@ -16,9 +16,9 @@ import type { Checkpoint } from '../../store/commands/command.ts';
 import { checkpointRemainingMs } from './deadlines.ts';
 import type { PendingDecisions } from './decisions.ts';
 import type { Expiry } from './expiry.ts';
-import type { LeaseTable } from './lease-table.ts';
+import { hasCheckpoint, type LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
-import { addMs, DISTANT_PAST, type DueTime, type LeaseTime, laterOf } from './time.ts';
+import { addMs, asLeaseTime, DISTANT_PAST, type DueTime, type LeaseTime, laterOf } from './time.ts';
 
 /**
  * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint
@@ -38,8 +38,8 @@ export class CheckpointScheduler {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
   readonly #expiry: Expiry;
-  /** When each lease's next checkpoint is due: a `LeaseTime` for the first, and a `DueTime` for the following ones. */
-  readonly #wheel: TimingWheel<LeaseTime | DueTime, DueTime>;
+  /** When each lease's next checkpoint is due. As with a deadline, that time has come once `dueMs` reaches it. */
+  readonly #wheel: TimingWheel<LeaseTime, DueTime>;
   #isBehind = false;
   /** A token bucket: the number of leases that may be checkpointed now. */
   #tokens = 0;
@@ -64,28 +64,28 @@ export class CheckpointScheduler {
   }
 
   /** Schedules the first checkpoint after a grant, or after a renewal received at `receiptMs`. */
-  onRenewed(slot: number, receiptMs: LeaseTime): void {
+  onTtlStarted(slot: number, receiptMs: LeaseTime): void {
     this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
   }
 
   /** Postpones the checkpoint while a renewal is pending, because the renewal would otherwise wait for a clear. */
-  postpone(slot: number, receiptMs: LeaseTime): void {
+  onRenewalReceived(slot: number, receiptMs: LeaseTime): void {
     if (this.#wheel.has(slot)) {
       this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));
     }
   }
 
-  /**
-   * Schedules a lease under a new leader. If the previous leader has transferred its `deadlineMs`, the first checkpoint
-   * is due when half of the TTL is left, as usual. If not, the last renewal is unknown, so one is due soon. The same
-   * holds for a lease that has a checkpoint already.
-   */
+  /** Schedules a lease under a new leader, to which the previous one may have transferred its `deadlineMs`. */
   onPromoted(slot: number, leaseMs: LeaseTime, deadlineMs: LeaseTime | undefined): void {
     const grantedMs = this.#table.grantedMsAt(slot);
-    const soonMs = addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), firstCheckpointDelayMs(grantedMs)));
-    const isKnown = deadlineMs !== undefined && this.#table.remainingMsAt(slot) === 0;
-    const beforeDeadlineMs = grantedMs - firstCheckpointDelayMs(grantedMs);
-    this.#schedule(slot, isKnown ? laterOf(leaseMs, addMs(deadlineMs, -beforeDeadlineMs)) : soonMs);
+    const delayMs = firstCheckpointDelayMs(grantedMs);
+    if (deadlineMs === undefined || hasCheckpoint(this.#table, slot)) {
+      // The last renewal is unknown or long ago, so a checkpoint is due soon.
+      this.#schedule(slot, addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), delayMs)));
+    } else {
+      // The last renewal was one TTL before the deadline, and the usual delay counts from then.
+      this.#schedule(slot, laterOf(leaseMs, addMs(deadlineMs, delayMs - grantedMs)));
+    }
   }
 
   /**
@@ -104,7 +104,7 @@ export class CheckpointScheduler {
 
   /** Makes a checkpoint that could not be proposed due again immediately. */
   onProposalDropped(slot: number, dueMs: DueTime): void {
-    this.#wheel.set(slot, dueMs);
+    this.#wheel.set(slot, asLeaseTime(dueMs));
   }
 
   /** Returns the checkpoint commands to propose now. Every lease that it examines is rescheduled. */
@@ -121,14 +121,15 @@ export class CheckpointScheduler {
       const slot = this.#wheel.peekDue(dueMs);
       if (slot < 0) break;
       const grantedMs = this.#table.grantedMsAt(slot);
-      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));
+      this.#wheel.set(slot, addMs(asLeaseTime(dueMs), checkpointIntervalMs(grantedMs)));
       const deadlineMs = this.#expiry.deadlineMsOf(slot);
       // Skip a lease that will expire soon anyway, or for which another command is on its way.
       if (deadlineMs <= dueMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
+      // A successor relies on the remainder, so it is measured on the clock that has counted every stall.
       const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, grantedMs);
       // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between
       // renewals (L6).
-      const knownMs = this.#table.remainingMsAt(slot) || grantedMs;
+      const knownMs = hasCheckpoint(this.#table, slot) ? this.#table.remainingMsAt(slot) : grantedMs;
       if (remainingMs >= knownMs) continue;
       const stamp = this.#table.stampAt(slot);
       this.#decisions.add(slot, 'checkpoint', stamp);
@@ -146,16 +147,15 @@ export class CheckpointScheduler {
   #repeatSlice(dueMs: DueTime): void {
     const end = Math.min(this.#repeatTo, this.#repeatFrom + promotionSliceLeasesMax);
     for (let slot = this.#repeatFrom; slot < end; slot++) {
-      if (this.#table.isLive(slot) && this.#table.remainingMsAt(slot) > 0 && this.#wheel.has(slot)) {
-        this.#wheel.set(slot, dueMs < this.#wheel.dueAt(slot) ? dueMs : this.#wheel.dueAt(slot));
+      if (this.#table.isLive(slot) && hasCheckpoint(this.#table, slot) && this.#wheel.has(slot)) {
+        this.#wheel.set(slot, dueMs < this.#wheel.dueAt(slot) ? asLeaseTime(dueMs) : this.#wheel.dueAt(slot));
       }
     }
     this.#repeatFrom = end;
   }
 
+  /** Sets the time as `TimingWheel.set` does, but more cheaply in the usual case that it moves later. */
   #schedule(slot: number, atMs: LeaseTime): void {
-    // `postpone` is cheaper, but ignores an earlier time. A renewal gives one if the checkpoint was due more than half
-    // a TTL from now.
     if (this.#wheel.has(slot) && atMs >= this.#wheel.dueAt(slot)) this.#wheel.postpone(slot, atMs);
     else this.#wheel.set(slot, atMs);
   }

@@ -31,9 +31,13 @@ export class PendingDecisions {
     return (this.#codes.get(slot) & ~CODES.checkpoint) === NONE;
   }
 
-  /** Whether the last decision about the lease is a clear that is committed. */
-  hasCommittedClear(slot: number): boolean {
-    return (this.#codes.get(slot) & COMMITTED) !== 0;
+  /** Returns the latest of the lease's pending decisions. */
+  pendingAt(slot: number): Decision | 'committedClear' | 'none' {
+    const bits = this.#codes.get(slot);
+    if (bits === NONE) return 'none';
+    if ((bits & COMMITTED) !== 0) return 'committedClear';
+    if ((bits & CODES.clear) !== 0) return 'clear';
+    return (bits & CODES.expire) !== 0 ? 'expire' : 'checkpoint';
   }
 
   add(slot: number, decision: Decision, stamp: number): void {
@@ -79,7 +83,7 @@ export class PendingDecisions {
  * (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /** For each revoke, oldest first: the `ReceivedQuery.arrival` of the last query before it. */
+  /** For each revoke, oldest first: the `ReceivedQuery.arrivalNumber` of the last query before it. */
   readonly #arrivals = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 

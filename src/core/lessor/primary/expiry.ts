@@ -51,8 +51,8 @@ export class Expiry {
   #requeued: number[] = [];
 
   /**
-   * A lease for which `hasWaitingRenewal` holds does not expire. The caller must `track` it again when it acknowledges
-   * the renewal.
+   * A lease for which `hasWaitingRenewal` holds does not expire. The caller must schedule it again when it
+   * acknowledges the renewal.
    */
   constructor(
     table: LeaseTable,
@@ -76,7 +76,7 @@ export class Expiry {
     return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax, lateMsMax);
   }
 
-  /** Deadline of a tracked lease; 0 without one. */
+  /** Deadline of a lease; 0 without one. */
   deadlineMsOf(slot: number): LeaseTime {
     return this.#wheel.dueAt(slot);
   }
@@ -95,13 +95,13 @@ export class Expiry {
   }
 
   /** Schedules the lease for expiry. Never shortens a deadline; `remove` resets that of a slot before it is reused. */
-  track(slot: number, deadlineMs: LeaseTime): void {
+  scheduleNoEarlierThan(slot: number, deadlineMs: LeaseTime): void {
     if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);
     else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));
   }
 
-  /** Extends a lease's deadline, at the cost of one array write. Unlike `track`, it puts no lease into the wheel. */
-  extend(slot: number, deadlineMs: LeaseTime): void {
+  /** Extends the deadline for a renewal that is not acknowledged yet. It puts no lease into the wheel. */
+  extendProvisionally(slot: number, deadlineMs: LeaseTime): void {
     this.#wheel.postpone(slot, deadlineMs);
   }
 
@@ -178,7 +178,7 @@ export class Expiry {
       const slot = this.#wheel.peekDue(dueMs);
       if (slot < 0) break;
       if (!this.#decisions.mayClearOrExpire(slot) || this.#hasWaitingRenewal(slot)) {
-        // `requeue` puts the slot back when the pending command is applied, and `track` when the renewal is
+        // `requeue` puts the slot back when the pending command is applied, and the primary when the renewal is
         // acknowledged.
         this.#wheel.take(slot);
         continue;

@@ -21,3 +21,7 @@ export interface LeaseTable {
   isKeyBoundAt(slot: number): boolean;
   newestKeysOf(id: LeaseId, countMax: number): readonly Keyed[];
 }
+
+export function hasCheckpoint(table: LeaseTable, slot: number): boolean {
+  return table.remainingMsAt(slot) > 0;
+}

@@ -3,7 +3,7 @@
  *
  * Deadlines are in memory and nowhere else. A renewal therefore writes nothing, and a follower, which has no deadlines,
  * never ends a lease by itself. The price is that the next leader knows of no renewal. So the primary acknowledges one
- * only if no later leader can expire the lease before the promised time (L1).
+ * only if no later leader can expire the lease before the promised time (L1), which `RenewalGate` decides.
  *
  * The primary never changes the replicated lease table. It returns commands from `decide`, and learns of their effect
  * as every member does, when they are applied. In each turn, the node and its `LeaderTasks` call it in this order:
@@ -28,13 +28,13 @@ import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../store/co
 import { CheckpointScheduler } from './checkpoints.ts';
 import { ClearBatcher } from './clears.ts';
 import { checkpointRemainingMs, renewalDeadlineMs, timeToLiveMs } from './deadlines.ts';
-import { PendingDecisions, PendingRevokes } from './decisions.ts';
+import { PendingDecisions } from './decisions.ts';
 import { Expiry } from './expiry.ts';
-import type { LeaseTable } from './lease-table.ts';
+import { hasCheckpoint, type LeaseTable } from './lease-table.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from './limits.ts';
-import { PendingWrites } from './pending-writes.ts';
-import { isCaughtUp, QueryQueue, type ReceivedQuery } from './query-queue.ts';
+import type { ReceivedQuery } from './received-query.ts';
 import { type LogEnd, type RemainingTtl, RemainingTtls } from './remaining-ttls.ts';
+import { RenewalGate } from './renewal-gate.ts';
 import { addMs, type DueTime, type LeaseTime, TIME_ZERO } from './time.ts';
 
 export interface PrimaryOptions {
@@ -76,7 +76,7 @@ export type PrimaryCommand = Expire | Checkpoint | Clear;
 
 /**
  * Created at promotion and discarded at demotion, so that nothing carries over to another term (L3). A leader accepts
- * queries and proposes commands before its promotion, so those are tracked outside of this, and `demote` resets them.
+ * queries and proposes commands before its promotion, so `RenewalGate` is outside of this, and `demote` resets it.
  */
 interface LeaderState {
   readonly term: Term;
@@ -90,26 +90,14 @@ interface LeaderState {
   readonly unvisited: { start: number; readonly end: number };
 }
 
-/** What a renewal has to wait for: a client's revoke, the primary's own expire or clear, or a checkpoint's removal. */
-type Obstacle = 'revoke' | 'decision' | 'checkpoint';
-
-/** How many keys of a key-bound lease `#needsReadIndex` examines. */
-const keysExaminedMax = 8;
-
 /** One per node. `Key` identifies the caller and is opaque here. */
 export class Primary<Key> {
   readonly #options: PrimaryOptions;
   readonly #table: LeaseTable;
-  readonly #queries = new QueryQueue<Key>();
-  readonly #revokes = new PendingRevokes();
-  /** The keys that this leader's unapplied entries may put or delete, for `#needsReadIndex`. */
-  #writes = new PendingWrites();
-  /** The known leases with a deferred renewal, for `#resumeAfterWrites`. */
-  readonly #awaitingWrites = new Set<LeaseId>();
+  readonly #gate: RenewalGate<Key>;
   /** Kept on every member, because a promotion starts from it. */
   readonly remainingTtls: RemainingTtls;
   #leaderState: LeaderState | undefined;
-  #applied: Index = 0;
   /** The time passed to the last `decide`. */
   #dueMs: DueTime = TIME_ZERO;
   /** The response to the last renewal. Most leases have the same TTL, so reusing it saves an allocation. */
@@ -120,6 +108,7 @@ export class Primary<Key> {
   constructor(options: PrimaryOptions, table: LeaseTable, leaseMs: LeaseTime = TIME_ZERO) {
     this.#options = options;
     this.#table = table;
+    this.#gate = new RenewalGate(table);
     this.remainingTtls = new RemainingTtls(table, leaseMs);
   }
 
@@ -135,25 +124,25 @@ export class Primary<Key> {
    * expire during that wait although its holder was on time. So the deadline moves at once, which promises nothing.
    */
   renew(query: ReceivedQuery<Key>): void {
-    this.#queries.push(query);
+    this.#gate.push(query);
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return;
     const slot = this.#table.slotOf(query.id);
     if (slot === NO_SLOT) return;
     const grantedMs = this.#table.grantedMsAt(slot);
     this.#observeMargin(leaderState.expiry.deadlineMsOf(slot), query.receiptMs, grantedMs);
-    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
-    leaderState.checkpoints.postpone(slot, query.receiptMs);
+    leaderState.expiry.extendProvisionally(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
+    leaderState.checkpoints.onRenewalReceived(slot, query.receiptMs);
   }
 
   /** Receives a time-to-live query, which waits for a quorum as a renewal does. */
   timeToLive(query: ReceivedQuery<Key>): void {
-    this.#queries.push(query);
+    this.#gate.push(query);
   }
 
   /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
   confirmRound(upTo: number, index: Index): void {
-    this.#queries.confirmRound(upTo, index);
+    this.#gate.confirmRound(upTo, index);
   }
 
   /** Returns the responses to send now, in order. The caller must have just seen that it still leads in this term. */
@@ -161,7 +150,7 @@ export class Primary<Key> {
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return [];
     const responses: AddressedResponse<Key>[] = [];
-    for (const query of this.#queries.takeReady(this.#applied)) {
+    for (const query of this.#gate.takeReady()) {
       const response = this.#respondOrHold(leaderState, query, leaseMs);
       if (response !== undefined) responses.push({ key: query.key, response });
     }
@@ -170,52 +159,32 @@ export class Primary<Key> {
 
   /**
    * Returns the response to a query for which a quorum has confirmed the leader. The log may still have an entry that
-   * would make that response wrong. The query then goes back into the queue, and later starts here again.
+   * would make that response wrong. The query then goes back to the gate, and later starts here again.
    */
   #respondOrHold(leaderState: LeaderState, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
     const slot = this.#table.slotOf(query.id);
-    if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
-      this.#queries.defer(query);
-      if (query.kind === 'keepAlive' && slot !== NO_SLOT) this.#awaitingWrites.add(query.id);
+    if (this.#gate.needsReadIndex(query, slot)) {
+      this.#gate.deferUntilReadIndex(query, slot);
       return undefined;
     }
     if (slot === NO_SLOT) return gone;
     // A promotion sets the deadlines over several turns, and may not have reached this lease. Doing it twice is safe.
     if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, leaseMs);
-    // The responses for one lease keep their order, so nothing overtakes a blocked renewal.
-    if (!this.#queries.isBlocked(slot)) {
-      if (query.kind === 'timeToLive') return this.#reportTimeToLive(leaderState, slot, leaseMs);
-      const obstacle = this.#findObstacle(leaderState, slot, query);
-      if (obstacle === undefined) return this.#acknowledge(leaderState, slot, query, leaseMs);
+    const obstacle = this.#gate.findObstacle(query, slot, leaderState.decisions);
+    if (obstacle !== undefined) {
       if (obstacle === 'checkpoint') leaderState.clears.request(slot);
+      this.#gate.blockOnObstacle(query, slot);
+      return undefined;
     }
-    this.#queries.block(slot, query);
-    return undefined;
-  }
-
-  /** Returns what could end the lease within the TTL that an acknowledgement would promise, if anything. */
-  #findObstacle({ decisions }: LeaderState, slot: number, query: ReceivedQuery<Key>): Obstacle | undefined {
-    // Followers can apply a revoke before the leader does, so a client may know already that this lease has ended (L2).
-    // A revoke that was proposed after the renewal's arrival cannot be known to its sender, and does not count.
-    if (this.#revokes.precedes(query.id, query.arrival ?? 0)) return 'revoke';
-    // The table shows a checkpoint until its clear is applied, which can be long after the commit. The commit is
-    // enough, because a successor applies all committed entries before it sets a deadline (L19). No later decision can
-    // be pending, because none is made about a lease until its clear is applied.
-    if (decisions.hasCommittedClear(slot)) return undefined;
-    // An expire that is on its way cannot be taken back, and a clear may yet be lost with this leader.
-    const isExpireOrClearPending = !decisions.mayClearOrExpire(slot);
-    if (isExpireOrClearPending) return 'decision';
-    // Only a checkpoint can be pending now. Whether pending or stored, it tells a successor that less than a TTL is
-    // left, which would be false after this renewal (L6).
-    if (decisions.has(slot) || this.#table.remainingMsAt(slot) > 0) return 'checkpoint';
-    return undefined;
+    if (query.kind === 'timeToLive') return this.#reportTimeToLive(leaderState, slot, leaseMs);
+    return this.#acknowledge(leaderState, slot, query, leaseMs);
   }
 
   /** Acknowledges a renewal that has no obstacle. */
   #acknowledge(leaderState: LeaderState, slot: number, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse {
     // A TTL normally counts from the renewal's arrival. But a renewal can wait for an entry for longer than its TTL,
     // and its client sends the next only after this response, when the lease would be due. So it counts from now (L12).
-    this.#startTtl(leaderState, slot, query.hasWaited === true ? leaseMs : query.receiptMs);
+    this.#startTtl(leaderState, slot, query.hasWaitedForEntry ? leaseMs : query.receiptMs);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (this.#renewResponse.grantedMs !== grantedMs) {
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
@@ -225,47 +194,13 @@ export class Primary<Key> {
 
   /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */
   #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: LeaseTime): void {
-    expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
-    checkpoints.onRenewed(slot, receiptMs);
+    expiry.scheduleNoEarlierThan(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
+    checkpoints.onTtlStarted(slot, receiptMs);
   }
 
   #reportTimeToLive({ expiry }: LeaderState, slot: number, leaseMs: LeaseTime): LeaseResponse {
     const remainingMs = timeToLiveMs(expiry.deadlineMsOf(slot), leaseMs);
     return { type: 'alive', grantedMs: this.#table.grantedMsAt(slot), remainingMs };
-  }
-
-  /**
-   * Whether the query must wait, as a linearizable read does, until all that was committed before it is applied. That
-   * can take seconds behind a large write, so a renewal does it only if `#findObstacle` cannot decide (L19). That
-   * sees revokes and the primary's own commands, but no unapplied grant, and no write that ends a key-bound lease.
-   */
-  #needsReadIndex({ kind, id }: ReceivedQuery<Key>, slot: number): boolean {
-    // A lease that is unknown here may be known to its client, from a follower that has applied the grant first. And a
-    // renewal must not overtake a deferred one of its lease.
-    if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
-    return this.#mayLoseLastKey(id, slot);
-  }
-
-  /**
-   * A key-bound lease ends with its last key, so it is in danger if unapplied entries may put or delete all its keys.
-   * Only a few are examined. That may overlook a key that is left alone, which merely makes the renewal wait.
-   */
-  #mayLoseLastKey(id: LeaseId, slot: number): boolean {
-    if (!this.#table.isKeyBoundAt(slot)) return false;
-    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
-  }
-
-  /**
-   * A renewal was deferred for a write to its lease's key, and that write is now applied. A long command may still lie
-   * between the write and the read index, and must not delay the renewal (L19). So it is examined again.
-   */
-  #resumeAfterWrites(): void {
-    for (const id of this.#awaitingWrites) {
-      const slot = this.#table.slotOf(id);
-      if (slot !== NO_SLOT && this.#queries.hasDeferredRenewal(id) && this.#mayLoseLastKey(id, slot)) continue;
-      this.#awaitingWrites.delete(id);
-      this.#queries.resumeRenewals(id);
-    }
   }
 
   #observeMargin(deadlineMs: LeaseTime, receiptMs: LeaseTime, grantedMs: number): void {
@@ -302,7 +237,7 @@ export class Primary<Key> {
   /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
   decideClears(limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     const leaderState = this.#leaderState;
-    return leaderState?.clears.decide(leaderState.term, limits, this.#isBlocked) ?? [];
+    return leaderState?.clears.decide(leaderState.term, limits, this.#gate.isBlocked) ?? [];
   }
 
   /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
@@ -327,7 +262,7 @@ export class Primary<Key> {
     // A leader that hands over sends its remaining TTLs (`exportTtls`). They count only if its log ended at `before`.
     this.remainingTtls.validateTransfer(before);
     const decisions = new PendingDecisions();
-    const expiry = new Expiry(this.#table, decisions, this.#hasWaitingRenewal, dueMs);
+    const expiry = new Expiry(this.#table, decisions, this.#gate.hasWaitingRenewal, dueMs);
     this.#leaderState = {
       term,
       decisions,
@@ -337,7 +272,7 @@ export class Primary<Key> {
       graceEndMs: addMs(leaseMs, this.#options.graceMs),
       unvisited: { start: 0, end: this.#table.slotCount },
     };
-    this.#revokes.beginTerm(term);
+    this.#gate.beginTerm(term);
   }
 
   /** Sets the deadlines of the next slice of leases. Returns true once all have one; only then may leases expire. */
@@ -365,12 +300,12 @@ export class Primary<Key> {
   #initDeadline(slot: number, leaseMs: LeaseTime): void {
     const { expiry, checkpoints } = this.#requirePromoted();
     const transferredMs = this.remainingTtls.transferredDeadlineMs(slot);
-    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));
+    expiry.scheduleNoEarlierThan(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));
     checkpoints.onPromoted(slot, leaseMs, transferredMs);
   }
 
   #fallbackDeadlineMs(slot: number, leaseMs: LeaseTime): LeaseTime {
-    if (this.#table.remainingMsAt(slot) > 0) return this.remainingTtls.checkpointDeadlineMs(slot);
+    if (hasCheckpoint(this.#table, slot)) return this.remainingTtls.checkpointDeadlineMs(slot);
     // Renewals leave no record, so the previous leader may have acknowledged one at its last moment (L1). That needs
     // the full TTL, to which `renewalDeadlineMs` adds the clocks' drift. The grace lets the holder find this leader.
     return renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs), this.#table.grantedMsAt(slot));
@@ -381,19 +316,12 @@ export class Primary<Key> {
    * queries, which the caller must fail as unavailable. Safe to call at any time, even before promotion.
    */
   demote(): Key[] {
-    this.#revokes.clear();
-    this.#writes = new PendingWrites();
     this.#expiredDeadlinesMs = [];
     this.#leaderState = undefined;
-    this.#awaitingWrites.clear();
-    return this.#queries.takeAll().map(({ key }) => key);
+    return this.#gate.reset().map(({ key }) => key);
   }
 
-  /**
-   * Returns the remaining TTL of every lease, for a leadership transfer. A renewal after this call would be missing
-   * from them, and the successor would expire its lease early. So the caller acknowledges none until it has committed
-   * another entry. A successor is then elected with a longer log than these TTLs name, and discards them (L7).
-   */
+  /** Returns the remaining TTL of every lease, for `TtlHandover`. */
   *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
       const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : TIME_ZERO;
@@ -413,7 +341,7 @@ export class Primary<Key> {
   /** Starts the TTL of a new lease. */
   onGranted(slot: number, leaseMs: LeaseTime): void {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, leaseMs);
-    if (this.#queries.waiting > 0) this.#queries.resumeRenewals(this.#table.idAt(slot));
+    this.#gate.onGranted(slot);
   }
 
   /** Stops tracking a revoked or expired lease, and unblocks its queries. */
@@ -426,7 +354,7 @@ export class Primary<Key> {
     checkpoints.remove(slot);
     clears.remove(slot);
     if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);
-    this.#queries.unblock(slot);
+    this.#gate.unblock(slot);
   }
 
   /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member. */
@@ -457,7 +385,7 @@ export class Primary<Key> {
       const slot = this.#table.slotOf(id);
       if (slot === NO_SLOT || !decisions.remove(slot, type, stamp)) continue;
       expiry.requeue(slot);
-      this.#queries.unblock(slot);
+      this.#gate.unblock(slot);
     }
   }
 
@@ -465,33 +393,27 @@ export class Primary<Key> {
   onProposed(command: Command, index: Index, term: Term | undefined): void {
     if (command.type === 'revoke') this.onRevokeProposed(command.id, term);
     else if (command.type === 'clear') this.#leaderState?.clears.onProposed(command, index);
-    else this.#writes.onProposed(command, index);
+    else this.#gate.onWriteProposed(command, index);
   }
 
   /** Advances the commit index, which unblocks renewals that wait for a clear. */
   commitTo(index: Index): void {
-    this.#leaderState?.clears.commitTo(index, this.#unblock);
+    this.#leaderState?.clears.commitTo(index, this.#gate.unblock);
   }
 
   /** Records a client's revoke, which blocks later renewals of the lease (L2). Before promotion, `term` is required. */
   onRevokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
-    if (term !== undefined) this.#revokes.onProposed(id, term, this.#queries.arrivals);
+    if (term !== undefined) this.#gate.onRevokeProposed(id, term);
   }
 
   /** Unblocks the renewals that waited for a client's revoke. */
   onRevokeApplied(id: LeaseId): void {
-    if (this.#leaderState === undefined) return;
-    this.#revokes.onApplied(id);
-    const slot = this.#table.slotOf(id);
-    if (slot !== NO_SLOT) this.#queries.unblock(slot);
+    if (this.#leaderState !== undefined) this.#gate.onRevokeApplied(id);
   }
 
   /** Advances the applied index at the end of a turn. The table may also reflect part of the next entry. */
   appliedTo(index: Index, leaseMs: LeaseTime): void {
-    const hasAdvanced = index > this.#applied;
-    this.#applied = index;
-    this.#writes.appliedTo(index);
-    if (hasAdvanced && this.#awaitingWrites.size > 0) this.#resumeAfterWrites();
+    this.#gate.appliedTo(index);
     for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, leaseMs - deadlineMs));
     if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
   }
@@ -505,7 +427,7 @@ export class Primary<Key> {
 
   /** Whether `takeResponses` has left queries for the next turn. */
   get hasResponses(): boolean {
-    return this.#queries.hasReady(this.#applied);
+    return this.#gate.hasReady;
   }
 
   /** Whether work is left over, so that the next turn should follow immediately. */
@@ -530,19 +452,10 @@ export class Primary<Key> {
       backlog: leaderState?.expiry.backlog ?? 0,
       expiresInFlight: leaderState?.expiry.commandsInFlight ?? 0,
       clearsInFlight: leaderState?.clears.commandsInFlight ?? 0,
-      queriesWaiting: this.#queries.waiting,
-      blockedLeases: this.#queries.blockedLeases,
+      ...this.#gate.stats(),
       promoting: this.#isPromoting(),
     };
   }
-
-  readonly #isBlocked = (slot: number): boolean => this.#queries.isBlocked(slot);
-
-  /** A time-to-live query is blocked only behind a renewal, so a blocked lease always has one. */
-  readonly #hasWaitingRenewal = (slot: number): boolean =>
-    this.#queries.isBlocked(slot) || this.#queries.hasDeferredRenewal(this.#table.idAt(slot));
-
-  readonly #unblock = (slot: number): void => this.#queries.unblock(slot);
 
   #requirePromoted(): LeaderState {
     assert(this.#leaderState !== undefined, 'L3: the primary must be promoted');

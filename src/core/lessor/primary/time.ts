@@ -27,6 +27,11 @@ export function addMs<T extends Time>(time: T, durationMs: number): T {
   return (time + durationMs) as T;
 }
 
+/** `dueMs` is `leaseMs` with a delay after stalls, so each of its values is a lease time that has been reached. */
+export function asLeaseTime(dueMs: DueTime): LeaseTime {
+  return dueMs as number as LeaseTime;
+}
+
 export function laterOf<T extends Time>(a: T, b: NoInfer<T>): T {
   return a > b ? a : b;
 }

@@ -232,11 +232,16 @@ export class CorruptionChecker {
   #discardState(diagnostic: Diagnostic): void {
     this.#backendWriter.invalidate();
     this.#ports.report(diagnostic);
-    this.suspend('corrupt');
+    this.#suspend('corrupt');
+  }
+
+  /** Suspends a member that has no state. Its clients get the error `noLeader`, so that they try another member. */
+  suspendForMissingState(): void {
+    this.#suspend('noLeader');
   }
 
   /** Stops serving, leading and applying until a snapshot is installed. */
-  suspend(reason: SuspendReason): void {
+  #suspend(reason: SuspendReason): void {
     this.#raft.discardState();
     this.#stopServing(reason);
   }

@@ -10,22 +10,14 @@
  * 4. All members are empty, so the *founder*, whose name sorts first, creates the cluster. Each of the others gives it
  *    a random *founding ID* for the first member list, and later finds that ID there by rule 1.
  *
- * A founding takes three polls. Here the founder has the ID 5, and there are two other members:
- *
- *     poll   inquiry    their answers             #collectedIds   decision
- *     1      status     empty, without IDs        "5,0,0"         repeat, and ask for IDs from now on
- *     2      founding   empty, IDs 17 and 42      "5,17,42"       repeat, because the IDs have changed
- *     3      founding   empty, IDs 17 and 42      "5,17,42"       enrolled, because they are the same
- *
- * A member replaces its founding ID whenever another founder asks, and never returns to an old one. So two equal polls
- * show that at one moment between them, all members were empty and had agreed to this founder and no other. An earlier
- * founding then has at most its own founder left, which is no majority.
+ * `FoundingAgreement` explains why two founders cannot both succeed.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
  */
 import { initialMembership } from '../../raft/confchange/bootstrap.ts';
 import { decodeMembership, type Membership } from '../../raft/confchange/membership.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
+import { FoundingAgreement } from './founding-agreement.ts';
 import { type Answer, type ClusterReport, type Inquiry, isReport, type Report } from './inquiry.ts';
 
 export interface NewcomerOptions {
@@ -88,6 +80,23 @@ interface RunningMember {
   readonly membership: Membership;
 }
 
+/**
+ * A founding takes three polls:
+ *
+ *     poll   phase        the others' answers    decision
+ *     1      status       empty                  repeat, and ask for IDs from now on
+ *     2      collecting   empty, IDs 17 and 42   repeat, because the IDs are new
+ *     3      collecting   empty, IDs 17 and 42   enrolled, because they are the same
+ *
+ * `ids` are those of the last poll, with `NO_MEMBER` for a member that has given none.
+ */
+type Founding = { readonly phase: 'status' } | { readonly phase: 'collecting'; readonly ids: readonly MemberId[] };
+
+interface PollResult {
+  readonly decision: Decision;
+  readonly founding: Founding;
+}
+
 /** Members dial each of their peers at least twice in this time. */
 const dialPeriodMs = 2_000;
 /** The cluster ID is a hash of the first member list and a token, for which etcd has `--initial-cluster-token`. */
@@ -99,14 +108,8 @@ export class Newcomer {
   readonly #id: MemberId;
   /** When this process began to listen for peers. */
   readonly #startMs: number;
-  #foundingId: MemberId | undefined;
-  /** The `#id` of the founder to which `#foundingId` was reported. */
-  #askedBy = NO_MEMBER;
-  /**
-   * The IDs of the last poll, as in the header. It is set only if that poll has let this newcomer go on as the founder.
-   * After any other, it is undefined, and a founding begins again with poll 1.
-   */
-  #collectedIds: string | undefined;
+  readonly #agreement: FoundingAgreement;
+  #founding: Founding = { phase: 'status' };
   /** When running members last dialed this address, by their URLs. */
   readonly #dialedMs = new Map<string, number>();
   #isEnrolled = false;
@@ -116,7 +119,7 @@ export class Newcomer {
     this.#id = options.newId();
     this.#startMs = options.monotonicMs();
     // Data shows that a member has run here, possibly with the stored ID. No ID may be used again without its data.
-    this.#foundingId = options.hasData ? undefined : options.foundingId;
+    this.#agreement = new FoundingAgreement(options.hasData ? undefined : options.foundingId, options);
   }
 
   /**
@@ -130,7 +133,7 @@ export class Newcomer {
 
   get inquiry(): Inquiry {
     const { name, url } = this.options;
-    const isFounding = this.#collectedIds !== undefined;
+    const isFounding = this.#founding.phase === 'collecting';
     return { type: isFounding ? 'founding' : 'status', name, id: this.#id, url, replaces: NO_MEMBER };
   }
 
@@ -159,35 +162,16 @@ export class Newcomer {
     if (this.#isEnrolled) return { state: 'starting', name, id: this.#id };
     if (hasData) return { state: 'unusable', name, id: this.#id };
     const agrees = inquiry.type === 'founding' && inquiry.name !== name && this.#mayFound();
-    return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#foundingIdFor(inquiry.id) : undefined };
-  }
-
-  /**
-   * Each process that asks as the founder gets a new ID. An earlier founder may have put the old ID in a member list.
-   * With that ID forgotten, this member can never start in that cluster. The new founder needs a new ID from every
-   * member, so if it succeeds, all have left the earlier cluster (S13).
-   */
-  #foundingIdFor(founder: MemberId): MemberId | undefined {
-    if (founder !== this.#askedBy) {
-      this.#foundingId = this.options.newId();
-      this.options.saveFoundingId(this.#foundingId);
-      this.#askedBy = founder;
-    }
-    return this.#foundingId;
+    return { state: 'empty', name, id: this.#id, foundingId: agrees ? this.#agreement.agreeTo(inquiry.id) : undefined };
   }
 
   decide(answers: Answers): Decision {
     const running = runningMembers(answers);
     const nowMs = this.options.monotonicMs();
     for (const [url, ms] of this.#dialedMs) if (nowMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
-    // Only `#found` sets the field again, so any other result ends a founding in progress.
-    const collectedIds = this.#collectedIds;
-    this.#collectedIds = undefined;
-    const decision =
-      this.#findEnrollment(running) ??
-      this.#findConflict(answers) ??
-      this.#claim(running) ??
-      this.#found(answers, collectedIds);
+    const decided = this.#findEnrollment(running) ?? this.#findConflict(answers) ?? this.#claim(running);
+    const { decision, founding } = decided === undefined ? this.#found(answers) : withoutFounding(decided);
+    this.#founding = founding;
     this.#isEnrolled = decision.type === 'enrolled';
     return decision;
   }
@@ -199,7 +183,7 @@ export class Newcomer {
    */
   #findEnrollment(running: readonly RunningMember[]): Enrollment | undefined {
     for (const { cluster, membership } of running) {
-      const memberId = membership.change === undefined ? this.#foundingId : this.#id;
+      const memberId = membership.change === undefined ? this.#agreement.foundingId : this.#id;
       if (memberId !== undefined && membership.members.some(({ id }) => id === memberId)) {
         return { type: 'enrolled', clusterId: cluster.id, memberId, membership };
       }
@@ -230,29 +214,44 @@ export class Newcomer {
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
-  /** Takes the founder through the header's three polls (S13). `collectedIds` are those of the previous poll. */
-  #found(answers: Answers, collectedIds: string | undefined): Decision {
-    const { name, url, listed, hasData, foundUntilMs, wallMs } = this.options;
+  /** Takes the founder through the polls of a `Founding` (S13). */
+  #found(answers: Answers): PollResult {
+    const { hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');
-    if (someHaveData) return { type: 'wait', cause: 'noMajority' };
-    if (wallMs() >= foundUntilMs) return { type: 'wait', cause: 'mayNotFound' };
+    if (someHaveData) return withoutFounding({ type: 'wait', cause: 'noMajority' });
+    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'mayNotFound' });
+    const members = this.#firstMemberList(answers);
+    if (members === undefined) return withoutFounding({ type: 'wait', cause: 'founding' });
+    if (!this.#mayFound()) return withoutFounding({ type: 'wait', cause: 'agreement' });
+
+    const previous = this.#founding;
+    const ids = members.map(({ id }) => id);
+    const founding: Founding = { phase: 'collecting', ids };
+    const isUnchanged = previous.phase === 'collecting' && previous.ids.join() === ids.join();
+    if (!isUnchanged) return { decision: { type: 'repeat' }, founding };
+    if (ids.includes(NO_MEMBER)) return { decision: { type: 'wait', cause: 'agreement' }, founding };
+    const { clusterId, membership } = initialMembership(clusterToken, members);
+    return { decision: { type: 'enrolled', clusterId, memberId: this.#id, membership }, founding };
+  }
+
+  /** Returns undefined if this newcomer is not the founder, or a member has not answered. */
+  #firstMemberList(answers: Answers): { id: MemberId; name: string; peerUrls: string[] }[] | undefined {
+    const { name, url, listed } = this.options;
     const members = [{ id: this.#id, name, peerUrls: [url] }];
     for (const [otherName, otherUrl] of listed) {
       if (otherName === name) continue;
-      const isFounder = name < otherName;
-      if (!isFounder) return { type: 'wait', cause: 'founding' };
       const answer = answers.get(otherUrl);
-      if (!isReport(answer) || answer.name !== otherName) return { type: 'wait', cause: 'founding' };
+      const isFounder = name < otherName;
+      if (!isFounder || !isReport(answer) || answer.name !== otherName) return undefined;
       members.push({ id: answer.foundingId ?? NO_MEMBER, name: otherName, peerUrls: [otherUrl] });
     }
-    if (!this.#mayFound()) return { type: 'wait', cause: 'agreement' };
-    this.#collectedIds = members.map(({ id }) => id).join();
-    if (this.#collectedIds !== collectedIds) return { type: 'repeat' };
-    // Poll 1 asks for no IDs, and has returned above. So an ID that is missing here was asked for and withheld.
-    if (members.some(({ id }) => id === NO_MEMBER)) return { type: 'wait', cause: 'agreement' };
-    const { clusterId, membership } = initialMembership(clusterToken, members);
-    return { type: 'enrolled', clusterId, memberId: this.#id, membership };
+    return members;
   }
+}
+
+/** Ends a founding in progress, so that the next one begins again with its first poll. */
+function withoutFounding(decision: Decision): PollResult {
+  return { decision, founding: { phase: 'status' } };
 }
 
 function runningMembers(answers: Answers): readonly RunningMember[] {

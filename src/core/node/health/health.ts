@@ -4,37 +4,32 @@
  * whether a fault is its own or the leader's.
  *
  * A member sends its reports at the end of each *interval*, a fifth of an election timeout. Each report echoes the last
- * one received, which gives the round-trip time. From that, `PeerHealth` grades a peer. With the default timeout:
+ * one received, which gives the round-trip time. From that, `PeerHealth` judges the link.
  *
- *     grade        what has arrived                    in the last   what it decides
- *     sending      a report                            second        whether the link is shown as `unreachable`
- *     receiving    an echo                             second        whether it is shown as a `one_way_link`
- *     reachable    an echo that took under 1 s         second        whether a follower is cut off
- *     timely       an echo that took under 333 ms      second        whether a leader is cut off
- *     responsive   the same                            400 ms        whether a peer's view of the leader is current
- *     fast         the same, the last under 100 ms     400 ms        whether being cut off ends without a delay
+ * The reports lead to three actions, so that clients keep their leases while a majority is healthy. Safety depends on
+ * none of them.
  *
- * Each grade implies those above it.
+ * - A member that is *cut off* fails requests, so that its clients try another (`CutOffDetector`).
+ * - A leader gives up leadership if it is slow (`SlowLeaderDetector`) or lags (`LaggingLeaderDetector`).
+ * - Followers replace a leader that does not respond to them (`LeaderMonitor`).
  *
- * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is
- * *cut off* fails requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers
- * replace a leader that does not respond to them (`LeaderMonitor`). Safety depends on none of these.
  * Invariants: V13 (leases survive one faulty member).
  */
 
 import type { LessorClock } from '../../lessor/primary/clock.ts';
-import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
-import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, PeerMessage, Shortage, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
+import { CutOffDetector } from './cut-off.ts';
 import { DiskLatency } from './disk-latency.ts';
+import { IntervalTimer } from './interval-timer.ts';
+import { LaggingLeaderDetector } from './lagging-leader.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
-import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
+import { PeerHealth } from './peer-health.ts';
 import { type Latency, SlowLeaderDetector } from './slow-leader.ts';
-import { SlownessDetector, slowThresholdMs } from './slowness.ts';
+import { SlownessDetector } from './slowness.ts';
 
 /**
  * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`:
@@ -59,18 +54,6 @@ export interface Problem {
   readonly kind: ProblemKind;
 }
 
-/** A follower applies nothing while its disk hangs. After this many election timeouts it counts as cut off. */
-const hungFollowerTimeouts = 3;
-/**
- * The *return delay*, in election timeouts. A member whose links work again, but slowly, stays cut off this long, so
- * that clients do not return to a link that is about to fail again.
- */
-const returnDelayTimeouts = 3;
-/**
- * How long a new leader may lag in applying before it hands over, in election timeouts. A successor must first apply
- * the writes in flight too, so a shorter lag is not worth a transfer.
- */
-const behindTimeouts = 1 / 3;
 /** The time after which a backend write counts as hung. */
 const backendWriteMsMax = 60_000;
 
@@ -84,6 +67,8 @@ export class Health {
   readonly wal = new DiskLatency();
   readonly backend = new DiskLatency();
   readonly slowLeader: SlowLeaderDetector;
+  readonly #laggingLeader: LaggingLeaderDetector;
+  readonly #cutOff: CutOffDetector;
   readonly #leaderMonitor: LeaderMonitor;
   readonly #raft: Raft;
   readonly #ports: Ports;
@@ -91,18 +76,11 @@ export class Health {
   readonly #state: ReportedState;
   readonly #wallMs: NodeOptions['wallMs'];
   readonly #timeoutMs: number;
-  /** How much of an interval's lateness the next one makes up for (`#beginInterval`). */
-  readonly #latenessMsMax: number;
+  readonly #interval: IntervalTimer;
   readonly #diskSlowness: SlownessDetector;
   readonly #peers = new Map<MemberId, PeerHealth>();
-  #intervalEndMs = 0;
-  /** Since when this member has known, as the leader of `term`, that a follower is ahead of it in applying. */
-  #behind: { term: number; sinceMs: ActiveTime } = { term: 0, sinceMs: TIME_ZERO };
   /** This member's WAL latency and its round trip to a majority, as of the last interval. Its reports carry both. */
   #latency: Latency = { diskMs: 0, linkMs: 0 };
-  #cutOffSinceMs: ActiveTime | undefined;
-  /** When this member stops being cut off, if its links stay slow but working. */
-  #returnAtMs: ActiveTime = TIME_ZERO;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
     this.#state = state;
@@ -111,10 +89,9 @@ export class Health {
     this.#ports = ports;
     this.#clock = clock;
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
-    // This is a quarter of an interval. But an interval ends only on a tick, so unless it is a whole number of ticks,
-    // even an idle member can be a full tick late.
-    const isWholeTicks = (options.electionTicks * options.ticksPerRaftTick) % reportsPerTimeout === 0;
-    this.#latenessMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
+    this.#interval = new IntervalTimer(options.electionTicks * options.ticksPerRaftTick, options.tickMs);
+    this.#cutOff = new CutOffDetector(raft, this.#peers, this.wal, this.#timeoutMs);
+    this.#laggingLeader = new LaggingLeaderDetector(raft, ports, this.#timeoutMs);
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeaderDetector(raft, ports, this.#timeoutMs);
@@ -126,12 +103,12 @@ export class Health {
 
   /** Whether this member cannot serve, and waiting for an election would not change that. */
   get isCutOff(): boolean {
-    return this.#cutOffSinceMs !== undefined;
+    return this.#cutOff.sinceMs !== undefined;
   }
 
   /** How long this member has been cut off, or 0. */
   get cutOffMs(): number {
-    return this.#clock.nowMs - (this.#cutOffSinceMs ?? this.#clock.nowMs);
+    return this.#clock.nowMs - (this.#cutOff.sinceMs ?? this.#clock.nowMs);
   }
 
   /**
@@ -140,8 +117,8 @@ export class Health {
    */
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;
-    if (hostMs < this.#intervalEndMs) return;
-    this.#beginInterval(hostMs);
+    if (hostMs < this.#interval.endMs) return;
+    this.#interval.beginNext(hostMs);
     this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
     const { isIdle } = this.wal;
@@ -149,18 +126,8 @@ export class Health {
     this.#diskSlowness.add(this.#latency.diskMs);
     if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers, this.#clock.nowMs);
     this.#leaderMonitor.check(this.#peers);
-    this.#updateCutOff();
+    this.#cutOff.update(this.#clock.nowMs);
     this.sendReports();
-  }
-
-  /**
-   * Silence is counted in intervals, so they must keep pace with the clock even if a busy host delivers ticks late. If
-   * one of 200 ms is due at 200 and ends at 230, the next still ends at 400. But if it ends at 900, the next ends at
-   * 1,050. The missed intervals are not made up for, because the peers would seem to have been silent in all of them.
-   */
-  #beginInterval(hostMs: number): void {
-    const startMs = Math.max(this.#intervalEndMs, hostMs - this.#latenessMsMax);
-    this.#intervalEndMs = startMs + this.#timeoutMs / reportsPerTimeout;
   }
 
   sendReports(): void {
@@ -174,46 +141,29 @@ export class Health {
     if (peer === undefined) return;
     peer.receive(report, this.#clock.hostMs, this.#latency.linkMs);
     this.#leaderMonitor.receive(report);
-    this.#updateCutOff();
+    this.#cutOff.update(this.#clock.nowMs);
     if (report.wantsResponse) this.#send(from, peer, { wantsResponse: false });
-    // A leader can lag only while it has entries left to apply. The report may prove that its sender has applied them.
-    if (isApplying || this.#raft.hasCommitted) this.#yieldIfBehind(report);
-  }
-
-  /**
-   * A new leader serves nothing until it has applied the entries of earlier terms. Elections compare only logs, so a
-   * member that has returned under load can win with seconds of entries still to apply. If a follower reports that it
-   * has applied an entry of this term and the leader has not, the leader therefore hands over to that follower. On
-   * any other member, `transferLeader` refuses.
-   */
-  #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
-    const raft = this.#raft;
-    // A follower that is short of space would give up leadership again.
-    if (space?.shortage !== undefined) return;
-    if (appliedTerm !== raft.term || this.#state().appliedTerm === raft.term || raft.leadTransferee !== NO_MEMBER) {
-      return;
+    const hasEntriesToApply = isApplying || this.#raft.hasCommitted;
+    if (this.#raft.role === 'leader' && hasEntriesToApply) {
+      this.#laggingLeader.check(report, this.#state().appliedTerm, this.#clock.nowMs);
     }
-    const { nowMs } = this.#clock;
-    if (this.#behind.term !== raft.term) this.#behind = { term: raft.term, sinceMs: nowMs };
-    if (nowMs - this.#behind.sinceMs < behindTimeouts * this.#timeoutMs) return;
-    if (raft.transferLeader(from)) this.#ports.report({ type: 'laggingLeader' });
   }
 
-  /**
-   * Returns false for a message that must be dropped, because it is from a leader that is being replaced. Since it sees
-   * every peer message, it also reacts to two signs: any message shows that its link may work again, and a pre-vote
-   * shows that another follower is replacing the leader.
-   */
-  shouldAccept(message: PeerMessage): boolean {
-    if (this.isCutOff) this.#requestReport(message.from);
-    if (message.type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
-    return !this.#leaderMonitor.ignores(message);
+  /** Any message shows that its link may work again, and a pre-vote that another follower is replacing the leader. */
+  onMessage({ type, from }: PeerMessage): void {
+    if (this.isCutOff) this.#requestReport(from);
+    if (type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
+  }
+
+  /** Whether the message must be dropped. Call it after `onMessage`. */
+  isFromLeaderBeingReplaced(message: PeerMessage): boolean {
+    return this.#leaderMonitor.ignores(message);
   }
 
   /** Requests a report at once, so that this member serves again one round trip after its links work. */
   #requestReport(member: MemberId): void {
     const peer = this.#peers.get(member);
-    if (peer === undefined || peer.isFast || peer.isReportRequested) return;
+    if (peer === undefined || peer.isFastNow || peer.isReportRequested) return;
     peer.isReportRequested = true;
     this.#send(member, peer, { wantsResponse: true });
   }
@@ -279,60 +229,6 @@ export class Health {
     return Math.round(times.sort((a, b) => a - b)[Math.floor(times.length / 2)] ?? 0);
   }
 
-  // ── being cut off ──
-  // This member is not among `#peers`. Below, `?? true` therefore gives it every grade when a quorum is counted.
-
-  #updateCutOff(): void {
-    const { nowMs } = this.#clock;
-    if (this.#isPartitioned() || this.#hasHungDisk()) {
-      this.#cutOffSinceMs ??= nowMs;
-      this.#returnAtMs = addMs(nowMs, returnDelayTimeouts * this.#timeoutMs);
-    } else if (nowMs >= this.#returnAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
-  }
-
-  /**
-   * Whether this member may serve again without the return delay. That normally requires a fast link to the leader. The
-   * links to a majority decide instead if this member knows no other leader, or if the leader is itself slow to reach a
-   * majority, because clients would then find no better member.
-   */
-  #hasFastLinks(): boolean {
-    const leader = this.#peers.get(this.#raft.leader);
-    if (leader?.isFast === true) return true;
-    const isLeaderFastForOthers =
-      leader !== undefined && (leader.report?.linkMs ?? 0) < slowThresholdMs(this.#timeoutMs);
-    if (isLeaderFastForOthers) return false;
-    return hasQuorum(this.#raft.configuration, (voter) => this.#peers.get(voter)?.isFast ?? true);
-  }
-
-  /** Whether the network keeps this member from serving. */
-  #isPartitioned(): boolean {
-    const { id, leader, configuration } = this.#raft;
-    const isReachable = (member: MemberId): boolean => this.#peers.get(member)?.isReachable ?? true;
-    if (this.#peers.size === 0) return false;
-    // A renewal can take a leader more round trips than a follower, so its majority must be timely, not only reachable.
-    if (leader === id) return !hasQuorum(configuration, (voter) => this.#peers.get(voter)?.isTimely ?? true);
-    if (leader !== NO_MEMBER && isReachable(leader)) return false;
-    if (!hasQuorum(configuration, isReachable)) return true;
-    // This member reaches a majority, but no leader. If the others have none either, an election will help. If a peer
-    // reports a leader that this member cannot reach, there will be no election, and its clients must go elsewhere.
-    return [...this.#peers.values()].some(({ isResponsive, report }) => {
-      const theirLeader = report?.leader ?? NO_MEMBER;
-      return isResponsive && theirLeader !== NO_MEMBER && !isReachable(theirLeader);
-    });
-  }
-
-  /**
-   * Whether this follower's disk hangs. That does not count if the leader's disk and links have lately taken over an
-   * election timeout too, because clients would then find no better member.
-   */
-  #hasHungDisk(): boolean {
-    const leader = this.#peers.get(this.#raft.leader);
-    if (leader === undefined || leader.peakLatencyMs > this.#timeoutMs) return false;
-    return this.wal.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;
-  }
-
-  // ── sending ──
-
   #send(to: MemberId, peer: PeerHealth, { wantsResponse }: { wantsResponse: boolean }): void {
     const { id, term, leader } = this.#raft;
     const { hostMs } = this.#clock;
@@ -342,7 +238,7 @@ export class Health {
       to,
       term,
       // A leader that does not respond is not reported. From that, the followers learn that they agree to replace it.
-      leader: this.#peers.get(leader)?.isResponsive === false ? NO_MEMBER : leader,
+      leader: this.#peers.get(leader)?.isTimelyNow === false ? NO_MEMBER : leader,
       sentMs: Math.round(hostMs),
       ...peer.echo(hostMs),
       ...this.#latency,

@@ -42,7 +42,7 @@ export class LeaderMonitor {
 
   /** Joins another follower's attempt if our own timeout is near. Timeouts differ, but followers must act together. */
   onPreVote(peers: ReadonlyMap<MemberId, PeerHealth>): void {
-    if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
+    if (peers.get(this.#raft.leader)?.wasTimelyLately === false) this.#attemptIfAgreed(peers);
   }
 
   /** Call whenever this member sends its periodic health reports. */
@@ -55,7 +55,7 @@ export class LeaderMonitor {
   #attemptIfAgreed(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     const { id, leader, term, configuration } = this.#raft;
     const agrees = (peer: PeerHealth | undefined): boolean =>
-      peer?.isResponsive === true && peer.report?.leader !== leader;
+      peer?.isTimelyNow === true && peer.report?.leader !== leader;
     if (!hasQuorum(configuration, (voter) => voter === id || agrees(peers.get(voter)))) return;
     this.#attempt = { leader, term, intervals: 0 };
     this.#raft.reportUnreachable(leader);

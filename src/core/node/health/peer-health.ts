@@ -62,7 +62,7 @@ export class PeerHealth {
     return this.#intervalsWithoutEcho < reportsPerTimeout;
   }
 
-  /** Whether a usable echo arrived within about an election timeout. */
+  /** Whether an echo that took less than an election timeout arrived within about the last one. */
   get isReachable(): boolean {
     return this.#intervalsWithoutUsableEcho < reportsPerTimeout;
   }
@@ -76,19 +76,19 @@ export class PeerHealth {
     return this.isReceiving && (this.report?.diskPendingMs ?? 0) <= this.#timeoutMs;
   }
 
-  /** Whether a timely echo arrived within about an election timeout. */
-  get isTimely(): boolean {
+  /** Whether a *timely* echo, which takes less than a third of an election timeout, arrived within about the last. */
+  get wasTimelyLately(): boolean {
     return this.#intervalsWithoutTimelyEcho < reportsPerTimeout;
   }
 
-  /** Whether no echo is overdue or late. */
-  get isResponsive(): boolean {
+  /** Whether a timely echo arrived within the last two intervals, so that none is overdue or late. */
+  get isTimelyNow(): boolean {
     return this.#intervalsWithoutTimelyEcho <= normalSilentIntervals;
   }
 
-  /** Whether the link shows no sign of a fault. */
-  get isFast(): boolean {
-    return this.isResponsive && this.#wasLastEchoFast;
+  /** Whether the link shows no sign of a fault: it is timely now, and its last echo was below `slowThresholdMs`. */
+  get isFastNow(): boolean {
+    return this.isTimelyNow && this.#wasLastEchoFast;
   }
 
   /** Whether the peer has failed to respond in time for at least a whole election timeout. */

@@ -13,7 +13,6 @@
  *
  * - They promote and demote the primary as leadership changes.
  * - They pass renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
- * - They send all remaining TTLs to the successor in a planned transfer, which then needs no checkpoints.
  * - They collect the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
  * - They tell these two, and the `LeaseHistory`, what has been proposed and applied.
  *
@@ -28,7 +27,7 @@ import { isFrozen } from '../../lessor/freeze.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
-import type { ReceivedQuery } from '../../lessor/primary/query-queue.ts';
+import type { ReceivedQuery } from '../../lessor/primary/received-query.ts';
 import { addMs, type DueTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -38,13 +37,13 @@ import { type Caller, internalCaller } from '../../store/commands/caller.ts';
 import { type Command, type LeaseId, NO_LEASE, type Origin } from '../../store/commands/command.ts';
 import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
-import type { ForwardQueries, LeaseQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
+import type { ForwardQueries, LeaseQuery, PeerResponse } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
 import type { Recovery } from '../recovery.ts';
 import type { HistoryLimit } from '../space/history-limit.ts';
 import { CommitDelay } from './commit-delay.ts';
-import { MaintenanceCommands } from './maintenance-commands.ts';
-import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
+import { MaintenanceCommands, mayAllowMaintenance } from './maintenance-commands.ts';
+import { TtlHandover } from './ttl-handover.ts';
 
 /** Identifies a query by its sender, which may be this member. */
 export type QueryKey = Origin;
@@ -59,11 +58,10 @@ const repeatIntervalMs = 1_000;
  * could run out of time meanwhile (V13). Two would do for a steady backlog; the rest allows for a growing one.
  */
 const checkpointCommitDelays = 10;
-/** With more leases, transferring TTLs costs more than it saves. Leases without a checkpoint then restart their TTL. */
-const transferredLeasesMax = 100_000;
 
 export class LeaderTasks {
   readonly primary: Primary<QueryKey>;
+  readonly ttlHandover: TtlHandover;
   /** Receives the changes to the lease table while an entry is applied. */
   readonly observer: LeaseObserver = {
     onGranted: (slot) => this.primary.onGranted(slot, this.#clock.leaseMs),
@@ -83,13 +81,9 @@ export class LeaderTasks {
   #isPromoting = false;
   /** The queries that wait to join a round, because they arrived in this turn or before the promotion. */
   #unticketed: ReceivedQuery<QueryKey>[] = [];
-  /** The last index of the log when `sendTtls` sent the remaining TTLs to a successor. */
-  #ttlsSentAt: Index | undefined;
   /** `Raft.rejoinCount` when the checkpoints were last repeated, or undefined if they were not since the promotion. */
   #rejoinCount: number | undefined;
   #nextRepeatMs: DueTime = TIME_ZERO;
-  /** `Lessor.lastStamp` before the current entry. The leases that this entry grants have higher stamps. */
-  #stampBefore = 0;
   /** Whether an entry applied since the last `decide` may allow further commands. */
   #mayDecide = false;
 
@@ -111,6 +105,7 @@ export class LeaderTasks {
     this.#recovery = recovery;
     this.#maintenance = new MaintenanceCommands(machine, clock, historyLimit, recovery);
     this.primary = new Primary({ ...options, graceMs: electionTimeoutMs / 2 }, machine.lessor, clock.leaseMs);
+    this.ttlHandover = new TtlHandover(raft, machine.lessor, this.primary, clock);
     leaseHistory.onStateLoaded(raft.lastIndex);
   }
 
@@ -121,19 +116,22 @@ export class LeaderTasks {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
 
+  /** True from the promotion to the demotion, which can come a moment after Raft has deposed this member. */
+  #isPromoted(): boolean {
+    return this.primary.term !== undefined;
+  }
+
+  /** Whether this member is promoted and not deposed, so that it may act as the primary. */
   #isPrimary(): boolean {
-    return this.primary.term !== undefined && this.primary.term === this.leaderTerm;
+    return this.#isPromoted() && this.primary.term === this.leaderTerm;
   }
 
   /**
    * Call after every entry. Once a leader has applied one of its own term, it has applied all that its predecessors
    * have committed, and is promoted (L3). `termBefore` is the previous entry's term.
    */
-  finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
-    this.#stampBefore = this.#machine.lessor.lastStamp;
-    if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm) {
-      return;
-    }
+  promoteIfDue(entry: Entry, termBefore: Term): void {
+    if (entry.term !== this.leaderTerm || this.#isPrimary()) return;
     // After a loss of history, as in a restore from a backup, a lock's checkpoint may predate a renewal, and some
     // leases must not be renewed. Applying `beginWait` removes those checkpoints and makes `mayHoldLostLock` true of
     // those leases, so the promotion waits for that entry (S16).
@@ -151,6 +149,11 @@ export class LeaderTasks {
     this.#nextRepeatMs = dueMs;
   }
 
+  /** Whether the promotion is complete, so that every lease has a deadline. */
+  get knowsAllDeadlines(): boolean {
+    return this.#isPrimary() && !this.#isPromoting;
+  }
+
   /** Sets the deadlines of the next slice of leases, if any is left. */
   continuePromotion(): void {
     if (this.#isPromoting) this.#isPromoting = !this.primary.continuePromotion(this.#clock.leaseMs);
@@ -160,14 +163,14 @@ export class LeaderTasks {
    * Demotes the primary if leadership was lost, and returns the queries that their senders must try elsewhere. Any
    * message or tick can end the leadership, so call this before using the primary after one.
    */
-  syncRole(): readonly QueryKey[] {
+  demoteIfDeposed(): readonly QueryKey[] {
     this.#leaseHistory.observe(this.#raft.leader, this.#clock);
     const unticketed = this.leaderTerm === undefined ? this.#unticketed.splice(0).map(({ key }) => key) : [];
-    if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
+    if (!this.#isPromoted() || this.#isPrimary()) return unticketed;
     const waiting = this.primary.demote();
     this.#maintenance.onDemoted();
     this.#isPromoting = false;
-    this.#ttlsSentAt = undefined;
+    this.ttlHandover.onDemoted();
     return [...waiting, ...unticketed];
   }
 
@@ -196,10 +199,19 @@ export class LeaderTasks {
     }
   }
 
-  /** `assignTicket` later sets the `ticket`, and the primary's queue sets `arrival` and `hasWaited`. */
+  /** `assignTicket` later sets the `ticket`, and the primary's queue sets the last two fields. */
   #receive(member: MemberId, boot: number, { seq, kind, id }: LeaseQuery, readIndex?: Index): ReceivedQuery<QueryKey> {
     const receiptMs = this.#clock.leaseMs;
-    return { key: { member, boot, seq }, kind, id, receiptMs, ticket: 0, readIndex, arrival: 0, hasWaited: false };
+    return {
+      key: { member, boot, seq },
+      kind,
+      id,
+      receiptMs,
+      ticket: 0,
+      readIndex,
+      arrivalNumber: 0,
+      hasWaitedForEntry: false,
+    };
   }
 
   /** Whether the node should ask Raft for a round, and pass its ticket to `assignTicket`. */
@@ -228,62 +240,23 @@ export class LeaderTasks {
   /** Returns the responses that can be sent now, in order. */
   takeResponses(): AddressedResponse<QueryKey>[] {
     if (!this.#isPrimary()) return [];
-    if (this.#areResponsesPaused()) return [];
+    if (this.ttlHandover.pausesResponses) return [];
     this.primary.commitTo(this.#raft.commit);
     return this.primary.takeResponses(this.#clock.leaseMs);
-  }
-
-  // ── leadership transfer ──
-
-  /**
-   * Sends the remaining TTL of every lease to the successor, so that the transfer adds no time to them (L7). From then
-   * on, responses to renewals are *paused* (`#areResponsesPaused`).
-   */
-  sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
-    const { term, lastIndex: index } = this.#raft;
-    const entryTerm = this.#raft.termAt(index);
-    const knowsAllDeadlines = this.primary.term === term && !this.#isPromoting;
-    // When Raft gives a transfer up, it appends the entry that ends the pause. Nothing would end one that began later.
-    const isTransferring = this.#raft.leadTransferee === to;
-    const wereSent = this.#ttlsSentAt === index;
-    if (!knowsAllDeadlines || !isTransferring || wereSent || entryTerm === undefined) return;
-    const { lessor } = this.#machine;
-    if (lessor.count > transferredLeasesMax) return;
-    this.#ttlsSentAt = index;
-    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)])) {
-      ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
-    }
-  }
-
-  /**
-   * The TTLs that were sent lack any later renewal, so acknowledging one would let the successor expire its lease
-   * early. A successor uses them only if its log ends where ours did. Once a later entry is committed, every future
-   * leader has that entry, so none can use them, and the pause ends.
-   */
-  #areResponsesPaused(): boolean {
-    return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
-  }
-
-  /** Stores the TTLs from the previous leader. They may arrive after the election, and count until the promotion. */
-  receiveTtls({ index, entryTerm, leases }: TtlTransfer): void {
-    if (this.primary.term !== undefined) return;
-    const ttls = decodeTtls(this.#machine.lessor, leases);
-    this.primary.remainingTtls.receiveTransfer({ index, term: entryTerm }, ttls, this.#clock.leaseMs);
   }
 
   // ── the leader's own commands ──
 
   /** Returns the commands to propose now. Each must be passed to either `onProposed` or `onProposalDropped`. */
   decide(): Command[] {
-    const { term } = this.primary;
     this.#mayDecide = false;
-    if (term === undefined || term !== this.leaderTerm) return [];
+    if (!this.#isPrimary()) return [];
     // As in etcd, a CORRUPT alarm blocks all changes to keys and leases, so an `expire` would only be rejected.
     const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
     const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
     const { leaseMs, dueMs } = this.#clock;
     this.#repeatCheckpointsIfRejoined(dueMs);
-    const maintenance = this.#maintenance.decide(term);
+    const maintenance = this.#maintenance.decide(this.#raft.term);
     const commands = this.primary.decide(leaseMs, dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
   }
@@ -331,29 +304,23 @@ export class LeaderTasks {
     this.primary.onProposed(command, this.#raft.lastIndex, this.leaderTerm);
   }
 
-  /** Handles any applied command. `tookSeveralTurns` is set if it succeeded in an entry that took several turns. */
-  onCommandApplied(command: Command, tookSeveralTurns = false): void {
-    if (tookSeveralTurns) this.#restartGrantedTtls(command);
+  onCommandApplied(command: Command): void {
     this.#maintenance.onCommandApplied(command);
-    if (this.primary.term === undefined) return;
+    if (!this.#isPromoted()) return;
     if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
-    else if (isPrimaryCommand(command)) {
-      this.primary.onCommandApplied(command);
-      this.#mayDecide = true;
-    } else if (command.type === 'compact' || command.type === 'sweep' || command.type === 'skip') {
-      this.#mayDecide = true;
-    }
+    else if (isPrimaryCommand(command)) this.primary.onCommandApplied(command);
+    this.#mayDecide ||= isPrimaryCommand(command) || mayAllowMaintenance(command);
   }
 
   /**
    * A TTL starts when its grant is applied, but the client gets its response only at the end of the entry. A long entry
    * could use the TTL up before the client can renew, so it starts again then. A transaction may also name a lease that
-   * existed before, which must not gain time (L4).
+   * existed before, which must not gain time (L4). The new ones have a stamp above `stampBefore`.
    */
-  #restartGrantedTtls(command: Command): void {
+  restartGrantedTtls(command: Command, stampBefore: number): void {
     for (const id of grantedLeaseIds(command)) {
       const slot = this.#machine.lessor.slotOf(id);
-      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.observer.onGranted(slot);
+      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > stampBefore) this.observer.onGranted(slot);
     }
   }
 
@@ -368,7 +335,7 @@ export class LeaderTasks {
   }
 
   appliedTo(index: Index): void {
-    if (this.primary.term !== undefined) this.primary.appliedTo(index, this.#clock.leaseMs);
+    if (this.#isPromoted()) this.primary.appliedTo(index, this.#clock.leaseMs);
   }
 
   // ── what the node asks in each turn ──
@@ -387,20 +354,22 @@ export class LeaderTasks {
   }
 
   /** Whether this turn has reached a limit on its work, so that the next should follow at once. */
-  get hasPendingWork(): boolean {
+  get hasLeftoverWork(): boolean {
     return (
-      this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#areResponsesPaused())
+      this.#isPromoting ||
+      this.primary.hasPendingWork ||
+      (this.primary.hasResponses && !this.ttlHandover.pausesResponses)
     );
   }
 
   /** Whether the entries that this turn has applied allow new commands or a round, which need another turn. */
-  get needsTurn(): boolean {
+  get hasUnblockedWork(): boolean {
     return this.#mayDecide || this.needsTicket;
   }
 
   /** Schedules a turn for a clear, a deadline or a sweep that is due before the next tick. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    if (this.primary.term === undefined) return;
+    if (!this.#isPromoted()) return;
     const { dueMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
     const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));

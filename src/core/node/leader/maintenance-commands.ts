@@ -21,6 +21,14 @@ const freezeCheckpointIntervalMs = 10_000;
 /** The delay before a `frozen` or `raise` command is considered again, in case it was lost or not yet possible. */
 const retryMs = 100;
 
+/**
+ * Whether applying this command may make a maintenance command due. Compactions and sweeps follow each other one at a
+ * time, and a `skip` raises the revision up to which history may be compacted.
+ */
+export function mayAllowMaintenance({ type }: Command): boolean {
+  return type === 'compact' || type === 'sweep' || type === 'skip';
+}
+
 export class MaintenanceCommands {
   readonly #machine: StateMachine;
   readonly #clock: Clock;

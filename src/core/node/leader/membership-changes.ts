@@ -5,42 +5,33 @@
  *
  * A member that is added as a voter starts as a learner, and the leader promotes it once it has caught up. The leader
  * never removes itself, but transfers leadership, and the request is then sent to its successor.
- *
- * Two more jobs need the member list, so the class has three sections:
- *
- *     changes       on the leader     as above
- *     data format   on every member   during an upgrade, rejects with `oldMember` any command that a member's release
- *                                     cannot decode
- *     peers         on every member   passes the list to the transport
- *
  * Invariants: K3 (commands apply at most once), R15 (one voter change at a time), D5 (formats are declared before use),
  * V12 (membership changes eventually take effect).
  */
-import { membershipDataFormat, oldestDataFormat } from '../../../base/data-format.ts';
+import { membershipDataFormat } from '../../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
 import { applyClaim, type Claim, type ClaimRefusal } from '../../raft/confchange/claim.ts';
 import type { ChangeRejection, MemberChange } from '../../raft/confchange/member-change.ts';
 import {
   type ChangeOrigin,
-  type Configuration,
   dataFormatOfMembership,
   decodeMembership,
   encodeMembership,
   type MemberDescriptor,
   type Membership,
-  membershipVersion,
 } from '../../raft/confchange/membership.ts';
 import { type Entry, type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { RaftStatus } from '../../raft/status.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { Caller } from '../../store/commands/caller.ts';
-import { decodeCommand, peekOrigin } from '../../store/commands/codec.ts';
-import type { Command } from '../../store/commands/command.ts';
-import { dataFormatOfCommand } from '../../store/commands/kinds.ts';
+import { decodeCommand } from '../../store/commands/codec.ts';
 import type { NodeOptions } from '../options.ts';
 import type { PeersPort } from '../ports.ts';
-import type { Proposal, Proposals } from '../requests/proposals.ts';
+import type { Proposals } from '../requests/proposals.ts';
+import { lacksFormat } from './format-gate.ts';
+import type { MemberLists } from './member-lists.ts';
+import { sendRejection } from './rejection.ts';
 
 /** Requests beyond this number are rejected. */
 const queuedMax = 64;
@@ -69,43 +60,16 @@ export class MembershipChanges {
   readonly #raft: Raft;
   readonly #peers: PeersPort;
   readonly #proposals: Proposals;
+  readonly #lists: MemberLists;
   #queue: ChangeRequest[] = [];
-  /** The data format of the applied state. Every member must store that state, and so supports the format. */
-  #commonFormat = oldestDataFormat;
-  /** Commands to reject in the next call of `advance`, because a member cannot decode them. */
-  #unsupported: Pick<ChangeRequest, 'origin' | 'term'>[] = [];
-  /** As of the last `advance`: the latest configuration in the log, and the applied membership, encoded and decoded. */
-  #latest: Configuration | undefined;
-  #appliedBytes: Uint8Array | undefined;
-  #applied: Membership | undefined;
 
-  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, options: NodeOptions) {
+  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, lists: MemberLists, options: NodeOptions) {
     this.#proposals = proposals;
     this.#options = options;
     this.#raft = raft;
     this.#peers = peers;
+    this.#lists = lists;
   }
-
-  /** Does what is due of all three jobs. Call it once per turn. */
-  advance(machine: StateMachine): void {
-    this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
-    if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
-    for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember');
-    if (this.#raft.role === 'leader') this.#processQueue(machine);
-    const { configuration } = this.#raft;
-    if (configuration !== this.#latest || machine.configuration !== this.#appliedBytes) {
-      this.#updatePeers();
-      this.#latest = configuration;
-      this.#appliedBytes = machine.configuration;
-    }
-  }
-
-  /** Raft has the latest membership only until its entry is compacted. By then, it is the applied one. */
-  #latestMembership(status: RaftStatus): Membership | undefined {
-    return status.membership ?? this.#applied;
-  }
-
-  // ── changes ──
 
   /** Queues a request on the leader, from a local client or a follower. */
   enqueue(change: MemberChange, encoded: Uint8Array): void {
@@ -122,7 +86,7 @@ export class MembershipChanges {
    */
   claim(claim: Claim, listedUrl: string | undefined, machine: StateMachine): ClaimRefusal | undefined {
     const status = this.#raft.status();
-    const latest = this.#latestMembership(status);
+    const latest = this.#lists.latest(status);
     if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return 'busy';
     const silentTicksMin = silentTimeoutsMin * this.#options.electionTicks;
     const next = applyClaim(latest, claim, {
@@ -144,30 +108,32 @@ export class MembershipChanges {
     }
   }
 
-  /**
-   * Drops the requests that are outdated, too many or unauthorized. Then proposes a learner's promotion, or else a
-   * request.
-   */
-  #processQueue(machine: StateMachine): void {
-    const { authorizer } = machine;
-    if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
-    const { term } = this.#raft;
-    this.#queue = this.#queue.filter((request) => request.term === term);
+  /** Proposes a learner's promotion, or else a queued request. Call it on the leader once per turn. */
+  advance(machine: StateMachine): void {
+    // No change is possible until the latest list is applied, so the applied one shows whether a promotion may be due.
+    const hasLearnersToPromote = (this.#lists.applied?.change?.autoPromote.length ?? 0) > 0;
+    if (this.#queue.length === 0 && !hasLearnersToPromote) return;
+    this.#pruneQueue(machine);
+    const status = this.#raft.status();
+    const latest = this.#lists.latest(status);
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
+    const context = this.#changeContext(status, machine);
+    const promotion = nextAutoPromotion(latest, context);
+    if (promotion === undefined) this.#proposeNext(latest, context);
+    else {
+      // No client has requested this change, which the sequence number 0 in its origin shows.
+      const next = applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 });
+      if (typeof next !== 'string') this.#propose(next);
+    }
+  }
+
+  /** Drops the requests that are outdated, and rejects those that are too many or unauthorized. */
+  #pruneQueue({ authorizer }: StateMachine): void {
+    this.#queue = this.#queue.filter(({ term }) => term === this.#raft.term);
     for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
     const isPermitted = ({ caller }: ChangeRequest): boolean => authorizer.checkRoot(caller) === undefined;
     for (const request of this.#queue.filter((each) => !isPermitted(each))) this.#reject(request, 'permissionDenied');
     this.#queue = this.#queue.filter(isPermitted);
-    const status = this.#raft.status();
-    const latest = this.#latestMembership(status);
-    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
-    const context = this.#changeContext(status, machine);
-    const promotion = nextAutoPromotion(latest, context);
-    if (promotion !== undefined) {
-      // No client has requested this change, which the sequence number 0 in its origin shows.
-      this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
-    } else {
-      this.#proposeNext(latest, context);
-    }
   }
 
   /** Rejects invalid requests until one is proposed or has to wait. */
@@ -185,15 +151,23 @@ export class MembershipChanges {
   #attempt(request: ChangeRequest, latest: Membership, context: ChangeContext): AttemptResult {
     const { change, origin } = request;
     const next = applyConfChange(latest, change, context, origin);
-    const isInvalid = typeof next === 'string';
-    // An invalid change has no new member list to check. A member too old for any change is still reported first.
-    const format = isInvalid ? membershipDataFormat : dataFormatOfMembership(next);
-    if (latest.members.some(({ id }) => this.#lacksFormat(id, format))) return 'oldMember';
-    // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
-    if (next === 'unhealthy' && this.#raft.status().followers.some((each) => each.isHealthUnknown)) return 'waiting';
-    if (isInvalid) return next;
+    if (typeof next === 'string') return this.#judgeInvalid(next, latest);
+    if (this.#hasOldMember(latest, dataFormatOfMembership(next))) return 'oldMember';
     if (change.action === 'remove' && change.member === this.#raft.id) return this.#handOverForRemoval(request);
     return this.#propose(next) ? 'proposed' : 'waiting';
+  }
+
+  #judgeInvalid(rejection: ChangeRejection, latest: Membership): AttemptResult {
+    // A member that is too old for any change is reported first.
+    if (this.#hasOldMember(latest, membershipDataFormat)) return 'oldMember';
+    // A new leader does not yet know which followers are healthy, so the request waits instead of failing.
+    const mayBecomeValid =
+      rejection === 'unhealthy' && this.#raft.status().followers.some((each) => each.isHealthUnknown);
+    return mayBecomeValid ? 'waiting' : rejection;
+  }
+
+  #hasOldMember({ members }: Membership, format: number): boolean {
+    return members.some(({ id }) => lacksFormat(this.#peers, id, format));
   }
 
   /**
@@ -206,16 +180,12 @@ export class MembershipChanges {
     return 'waiting';
   }
 
-  #propose(next: Membership | ChangeRejection): boolean {
-    if (typeof next === 'string') return false;
+  #propose(next: Membership): boolean {
     return this.#raft.propose('configuration', encodeMembership(next)).type === 'accepted';
   }
 
-  #reject({ origin, term }: Pick<ChangeRequest, 'origin' | 'term'>, reason: ChangeRejection | 'overloaded'): void {
-    const { member: to, boot, seq } = origin;
-    const from = this.#raft.id;
-    if (to === from) this.#proposals.reject([seq], term, reason);
-    else this.#peers.send(to, { type: 'forwardRejection', from, to, term, boot, reason, seqs: [seq] });
+  #reject(request: ChangeRequest, reason: ChangeRejection | 'overloaded'): void {
+    sendRejection(this.#raft.id, this.#proposals, this.#peers, request, reason);
   }
 
   #changeContext({ followers }: RaftStatus, machine: StateMachine): ChangeContext {
@@ -229,53 +199,5 @@ export class MembershipChanges {
       learnersMax: this.#options.learnersMax ?? 1,
       nameOf: this.#options.hasClusterFile === true ? (member) => memberName(machine, member) : undefined,
     };
-  }
-
-  // ── data format ──
-
-  /**
-   * Whether the command must begin a batch, because `Proposer` looks only at the first command of each. That is so if
-   * some member may be unable to decode it, and for a membership change, which `Proposer` must pass to `enqueue`.
-   */
-  needsFormatCheck(command: Command): boolean {
-    return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
-  }
-
-  /**
-   * Called on a follower with the first command of each batch that it has forwarded. A leader that is too old to decode
-   * the command would drop it silently, so it is rejected here.
-   */
-  onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
-    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
-  }
-
-  /** Whether a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
-  rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
-    if (!this.needsFormatCheck(command)) return false;
-    const format = dataFormatOfCommand(command);
-    const members = this.#latestMembership(this.#raft.status())?.members ?? [];
-    const origin = peekOrigin(encoded);
-    if (origin === undefined || !members.some(({ id }) => this.#lacksFormat(id, format))) return false;
-    this.#unsupported.push({ origin, term: this.#raft.term });
-    return true;
-  }
-
-  /** Whether the member's release is known not to support the data format. */
-  #lacksFormat(member: MemberId, format: number): boolean {
-    return (this.#peers.supportedFormat?.(member) ?? format) < format;
-  }
-
-  // ── peers ──
-
-  /**
-   * Passes the union of the applied and the latest membership to the transport. An unapplied removal may still be
-   * truncated, and a quorum may need members whose addition is not applied yet. If both are unknown, the transport
-   * keeps its initial list.
-   */
-  #updatePeers(): void {
-    const members = new Map(this.#applied?.members.map((member) => [member.id, member]));
-    const latest = this.#latestMembership(this.#raft.status());
-    for (const member of latest?.members ?? []) members.set(member.id, member);
-    if (members.size > 0) this.#peers.configure?.([...members.values()], membershipVersion(latest));
   }
 }

@@ -60,7 +60,7 @@ export class Skips {
    * Call on the leader in every turn. Proposes a skip if one is due, and returns whether other commands may follow.
    * `isLockWaiting` tells whether one of those puts a lock's key.
    */
-  advance(machine: StateMachine, hostMs: number, isLockWaiting: () => boolean): boolean {
+  proposeIfDue(machine: StateMachine, hostMs: number, isLockWaiting: () => boolean): boolean {
     if (this.#options === undefined) return true;
     const { term } = this.#raft;
     if (this.#last.term === term) {

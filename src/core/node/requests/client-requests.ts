@@ -58,7 +58,7 @@ export class ClientRequests {
   }
 
   /** Redirects lease queries if the leader has changed since the last call. Returns whether it has. */
-  syncLeader({ term, leader }: Raft, nowMs: ActiveTime): boolean {
+  redirectIfLeaderChanged({ term, leader }: Raft, nowMs: ActiveTime): boolean {
     if (term === this.#term && leader === this.#leader) return false;
     this.#term = term;
     this.#leader = leader;

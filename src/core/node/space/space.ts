@@ -9,25 +9,15 @@
  * - A *shortage*: a member has less free disk space or memory than its reserve (`LocalSpace`). While a majority has
  *   room, that member only gives up leadership and sends its clients elsewhere. Otherwise writes stop.
  * - The *quota*, a configured limit on the state's size. The first command that does not fit raises the alarm, and
- *   smaller ones are then rejected too, until enough is free.
- *
- * For example, with a quota of 1,000 MB:
- *
- *     used     event                  result
- *     400 MB   a command of 700 MB    rejected without an alarm, since less than half is used (`alarmRatioMin`)
- *     990 MB   a command of 20 MB     rejected, and the alarm is raised
- *     990 MB   a command of 1 MB      rejected, because of the alarm
- *     940 MB   deletes                the alarm stays: the 20 MB would fit, but not with 50 MB to spare
- *     920 MB   more deletes           the alarm ends a few seconds later
+ *   smaller ones are then rejected too, until enough is free (`QuotaAlarm`).
  *
  * If the users are divided into *teams*, `Shares` also keeps each team within its *share* of the space.
  *
- * Before writes stop, `HistoryLimit` compacts old revisions. `#historyBounds` gives it the sizes to stay below.
+ * Before writes stop, `HistoryLimit` compacts old revisions.
  *
  * Invariants: S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 
-import { shortageEndMs } from '../../../base/limits.ts';
 import type { ActiveTime } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum, isVoter } from '../../raft/quorum.ts';
@@ -40,21 +30,13 @@ import type { SpaceReport } from '../input.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
-import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
+import { type HistoryBounds, HistoryLimit, historyCapacityBytes } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
+import { QuotaAlarm } from './quota-alarm.ts';
 import { Shares, type TeamSize } from './shares.ts';
 
-/** While less than this part of the quota is used, no alarm is raised. One huge command must not stop all others. */
-const alarmRatioMin = 0.5;
 /** With this much of the quota left, a request of any usual size fits. */
 const ampleQuotaBytes = 16 * 1024 * 1024;
-/** The alarm ends when the rejected command would fit with this part of the quota to spare, the *margin*. */
-const clearMarginRatio = 0.05;
-/**
- * The rejected command may never be sent again. So if none has failed to fit for this many election timeouts, only the
- * margin must be free. In the header's example, 940 MB then ends the alarm too.
- */
-const rejectionTimeouts = 60;
 /** A member with a shortage still gets entries until they have used this part of its disk reserve. */
 const overshootRatio = 1 / 2;
 /** A member with a new shortage gets entries for this many health intervals, so that its clients' requests can end. */
@@ -65,25 +47,20 @@ const transferIntervalTimeouts = 3;
 export class Space {
   readonly local = new LocalSpace();
   readonly historyLimit: HistoryLimit;
+  readonly #quotaAlarm: QuotaAlarm;
   readonly #options: NodeOptions;
   readonly #raft: Raft;
   readonly #health: Pick<Health, 'peers' | 'sendReports'>;
   readonly #machine: () => StateMachine;
   /** Each member has its own `options.quotaBytes`. Commands are checked against the largest that a majority allows. */
-  #quotaBytes: number;
+  #majorityQuotaBytes: number;
   /** A member's *capacity* is the state size at which its shortage begins. This is the largest that a majority has. */
-  #capacityBytes = Number.POSITIVE_INFINITY;
-  /** While the quota's alarm is raised, the size of the command that did not fit. Otherwise 0. */
-  #rejectedBytes = 0;
+  #majorityCapacityBytes = Number.POSITIVE_INFINITY;
   /** The voters with a shortage if no majority has room, and otherwise none. */
   #blockingMembers: readonly MemberId[] = [];
   #hasMajorityRoom = true;
   /** The number of Raft ticks so far. */
   #ticks = 0;
-  /** The tick of the last command that did not fit. */
-  #rejectionTick = 0;
-  /** Since when this leader has had enough free quota to end the alarm. */
-  #freedSinceMs: ActiveTime | undefined;
   /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
 
@@ -92,7 +69,8 @@ export class Space {
     this.#raft = raft;
     this.#health = health;
     this.#machine = machine;
-    this.#quotaBytes = options.quotaBytes;
+    this.#majorityQuotaBytes = options.quotaBytes;
+    this.#quotaAlarm = new QuotaAlarm(options.electionTicks, () => health.sendReports());
     this.historyLimit = new HistoryLimit(ports);
   }
 
@@ -104,7 +82,7 @@ export class Space {
       safeCapacityBytes,
       diskCapacityBytes,
       quotaBytes: this.#options.quotaBytes,
-      rejectedBytes: this.#rejectedBytes,
+      rejectedBytes: this.#quotaAlarm.rejectedBytes,
     };
   }
 
@@ -118,11 +96,9 @@ export class Space {
    * the leader knows of every delete whose client has a response.
    */
   get isNearQuota(): boolean {
-    return this.usedBytes + ampleQuotaBytes > this.#quotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false;
-  }
-
-  #isQuotaAlarmRaised(): boolean {
-    return this.#rejectedBytes > 0;
+    return (
+      this.usedBytes + ampleQuotaBytes > this.#majorityQuotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false
+    );
   }
 
   /** Empty without teams. */
@@ -133,7 +109,7 @@ export class Space {
   /** Why commands that grow the state are rejected, apart from an operator's alarm. */
   get alarmCause(): 'shortage' | 'quota' | undefined {
     if (this.#blockingMembers.length > 0) return 'shortage';
-    return this.#isQuotaAlarmRaised() ? 'quota' : undefined;
+    return this.#quotaAlarm.isRaised ? 'quota' : undefined;
   }
 
   /** The members for which a NOSPACE alarm is shown. A full quota is the leader's alarm. */
@@ -156,7 +132,7 @@ export class Space {
 
   /** Call after `Health` has received the report. A follower adopts the leader's alarm, and keeps it if elected. */
   onHealthReport({ from, term, space }: HealthReport): void {
-    if (from === this.#raft.leader && term === this.#raft.term) this.#rejectedBytes = space?.rejectedBytes ?? 0;
+    if (from === this.#raft.leader && term === this.#raft.term) this.#quotaAlarm.adopt(space?.rejectedBytes ?? 0);
     this.#updateMajority();
   }
 
@@ -168,57 +144,59 @@ export class Space {
     if (command.type !== 'alarm' || command.action !== 'deactivate' || command.kind !== 'noSpace') return;
     this.local.disarm();
     this.#updateMajority();
-    this.#setRejectedBytes(0);
+    this.#quotaAlarm.end();
   }
 
   tick(nowMs: ActiveTime): void {
     this.#ticks++;
-    // A follower does not see the leader's rejections. If it is elected, it assumes that one has just happened.
-    if (this.#raft.role !== 'leader') this.#rejectionTick = this.#ticks;
     this.local.tick(nowMs);
     this.#updateMajority();
-    this.#quotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
-    this.#capacityBytes = majorityValue(this.#ofVoters('capacityBytes', Infinity));
+    this.#majorityQuotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
+    this.#majorityCapacityBytes = majorityValue(this.#ofVoters('capacityBytes', Infinity));
     if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
     // Only a leader replicates. Followers keep the list too, so that none begins its term by sending a snapshot to a
     // member that has no room for it.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
-    this.#clearQuotaAlarm(nowMs);
-    if (this.#raft.role !== 'leader') return;
+    if (this.#raft.role !== 'leader') {
+      this.#quotaAlarm.tickAsFollower();
+      return;
+    }
+    this.#quotaAlarm.tickAsLeader(this.usedBytes, this.#majorityQuotaBytes, nowMs);
     if (this.local.shortage !== undefined && this.#hasMajorityRoom) this.#transferLeadership();
   }
 
   /**
-   * Returns whether there is space for the command, and raises the quota's alarm if that is full. A follower leaves the
-   * decision to the leader.
-   *
-   * A client can also raise NOSPACE, which is stored in the state. That alarm counts only if `isLatest`, meaning that
-   * all committed entries are applied, because one of them could have disarmed it.
+   * Returns whether the command may be proposed, and raises the quota's alarm if it does not fit. `isLatest` means that
+   * all committed entries are applied. A follower leaves the decision to the leader.
    */
-  hasRoomFor(command: Command, isLatest: boolean): boolean {
+  admit(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
     if (newBytes === 0) return true;
-    const machine = this.#machine();
-    if (this.alarmCause === 'shortage' || (isLatest && machine.alarms.checkCommand(command) === 'noSpace')) {
-      return false;
-    }
-    const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
-    const share = this.#judgeShare(command, bytes);
-    // Each team has a little space for leases and locks that it gets even beyond the quota.
-    if (share === 'guaranteed') return true;
-    // A team that exceeds its share is rejected without an alarm, which would stop the other teams too. But if the
-    // whole quota is used, they cannot write either, and the alarm is due.
-    if (share === 'exceeded' && this.usedBytes < this.#quotaBytes) return false;
-    const fits = this.usedBytes + bytes < this.#quotaBytes;
-    if (!fits) this.#onQuotaExceeded(bytes);
-    return fits && !this.#isQuotaAlarmRaised();
+    if (this.#areWritesStopped(command, isLatest)) return false;
+    const bytes = newBytes + rewrittenBytes(command, this.#machine().valueBytes);
+    const verdict = this.#judgeSize(command, bytes);
+    if (verdict === 'exceedsQuota') this.#quotaAlarm.onExceeded(bytes, this.usedBytes, this.#majorityQuotaBytes);
+    return verdict === 'fits';
   }
 
-  #onQuotaExceeded(bytes: number): void {
-    this.#rejectionTick = this.#ticks;
-    if (!this.#isQuotaAlarmRaised() && this.usedBytes >= alarmRatioMin * this.#quotaBytes) {
-      this.#setRejectedBytes(bytes);
-    }
+  /**
+   * Whether there is a shortage, or a NOSPACE alarm that a client has raised. That one is stored in the state, and an
+   * unapplied entry could have disarmed it, so it counts only if `isLatest`.
+   */
+  #areWritesStopped(command: Command, isLatest: boolean): boolean {
+    return this.alarmCause === 'shortage' || (isLatest && this.#machine().alarms.checkCommand(command) === 'noSpace');
+  }
+
+  /** The first rule that applies decides. */
+  #judgeSize(command: Command, bytes: number): 'fits' | 'exceedsShare' | 'exceedsQuota' | 'alarmIsRaised' {
+    const share = this.#judgeShare(command, bytes);
+    // Each team has a little space for leases and locks that it gets even beyond the quota.
+    if (share === 'guaranteed') return 'fits';
+    // A team that exceeds its share is rejected without an alarm, which would stop the other teams too. But if the
+    // whole quota is used, they cannot write either, and the alarm is due.
+    if (share === 'exceeded' && this.usedBytes < this.#majorityQuotaBytes) return 'exceedsShare';
+    if (this.usedBytes + bytes >= this.#majorityQuotaBytes) return 'exceedsQuota';
+    return this.#quotaAlarm.isRaised ? 'alarmIsRaised' : 'fits';
   }
 
   #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
@@ -226,7 +204,7 @@ export class Space {
     if (shares === undefined) return 'within';
     // This shortcut saves examining the command if every team has room for it. During the alarm that is necessary all
     // the same, because only a `guaranteed` command passes.
-    if (!this.#isQuotaAlarmRaised() && shares.isAmple(bytes)) return 'within';
+    if (!this.#quotaAlarm.isRaised && shares.isAmple(bytes)) return 'within';
     return shares.judge(command, bytes);
   }
 
@@ -234,35 +212,11 @@ export class Space {
   #shares(): Shares | undefined {
     const machine = this.#machine();
     if (machine.teamUsage.teams.size === 0) return undefined;
-    return new Shares(machine, Math.min(this.#quotaBytes, this.#capacityBytes), this.#options.limitsHistory === false);
-  }
-
-  /**
-   * Raises the quota's alarm, or ends it with 0. The reports leave before the client's response, so that a client that
-   * then lists the alarms on another member finds the change.
-   */
-  #setRejectedBytes(bytes: number): void {
-    this.#rejectedBytes = bytes;
-    this.#health.sendReports();
-  }
-
-  /**
-   * Ends the quota's alarm a few seconds after enough has been freed. Scripts for etcd compact and then disarm the
-   * alarm, and without the delay they would find none.
-   */
-  #clearQuotaAlarm(nowMs: ActiveTime): void {
-    const isFreed = this.#raft.role === 'leader' && this.#isQuotaAlarmRaised() && this.#isQuotaFreed();
-    this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
-    if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
-  }
-
-  /** Whether the use is at least the margin below the level at which the alarm would be raised again. */
-  #isQuotaFreed(): boolean {
-    const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
-    // In the header's example, the 20 MB stop fitting at 0.98 of the quota, so the alarm ends below 0.93.
-    const rejectionRatio = 1 - this.#rejectedBytes / this.#quotaBytes;
-    const alarmRatio = isRecent ? Math.max(alarmRatioMin, rejectionRatio) : 1;
-    return this.usedBytes < (alarmRatio - clearMarginRatio) * this.#quotaBytes;
+    return new Shares(
+      machine,
+      Math.min(this.#majorityQuotaBytes, this.#majorityCapacityBytes),
+      this.#options.limitsHistory === false,
+    );
   }
 
   #updateMajority(): void {
@@ -284,25 +238,13 @@ export class Space {
     return peer === undefined || (peer.shortage === undefined && peer.canStore);
   }
 
-  /**
-   * History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. A
-   * compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough.
-   *
-   * Installing a snapshot needs a second copy of the state, so only half of the disk space counts. For a state of 1 GB
-   * on a disk of 21 GB, of which 8 GB are free and 1 GB is the reserve:
-   *
-   *     capacity        8 GB     1 + 8 - 1, where the shortage would begin
-   *     safe capacity   4 GB     half of that
-   *     disk capacity   10 GB    about (21 - 1) / 2, the safe capacity if no other program used the disk
-   */
+  /** A compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough. */
   #historyBounds(): HistoryBounds {
-    const safeCapacities = this.#ofVoters('safeCapacityBytes', Infinity);
-    // Only the leader's bounds lead to a compaction. If another program has filled its disk completely, that would lose
-    // history without freeing anything, so free space then sets no bound.
-    const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(safeCapacities);
+    const majoritySafeBytes = majorityValue(this.#ofVoters('safeCapacityBytes', Infinity));
+    const smallestDiskBytes = Math.min(...this.#ofVoters('diskCapacityBytes'));
     return {
       quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
-      capacityBytes: Math.min(majorityBytes, ...this.#ofVoters('diskCapacityBytes')),
+      capacityBytes: historyCapacityBytes(majoritySafeBytes, smallestDiskBytes, this.local.isDiskExhausted),
       isStopped: this.alarmCause === 'shortage',
     };
   }

@@ -13,7 +13,7 @@ const calls: readonly (readonly [string, string])[] = [
   ['primary.onCheckpointed(0, $)', 'leaseMs'],
   ['primary.takeResponses($)', 'leaseMs'],
   ['primary.renew({ ...query, receiptMs: $ })', 'leaseMs'],
-  ['expiry.track(0, addMs($, 1))', 'leaseMs'],
+  ['expiry.scheduleNoEarlierThan(0, addMs($, 1))', 'leaseMs'],
   ['laterOf(primary.deadlineMsOf(0), $)', 'leaseMs'],
   ['primary.decide($, clock.dueMs)', 'leaseMs'],
   ['primary.decide(clock.leaseMs, $)', 'dueMs'],
@@ -24,7 +24,7 @@ const declarations = `
   import { addMs, laterOf } from './time.ts';
   declare const clock: import('./clock.ts').LessorClock;
   declare const primary: import('./primary.ts').Primary<number>;
-  declare const query: import('./query-queue.ts').ReceivedQuery<number>;
+  declare const query: import('./received-query.ts').ReceivedQuery<number>;
   declare const expiry: import('./expiry.ts').Expiry;
   declare const reads: import('../../node/requests/read-barriers.ts').ReadBarriers;`;
 
