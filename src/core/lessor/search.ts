@@ -93,8 +93,8 @@ function* matches(id: LeaseId, keys: Sequence<KeyVersion>, search: LeaseSearch, 
 }
 
 /** Whether `matches` can reject a lease at all. */
-function isFiltered({ keys, readable }: LeaseSearch): boolean {
-  return keys !== undefined || readable !== undefined;
+function isFiltered({ keys, readable, withoutKeys }: LeaseSearch): boolean {
+  return keys !== undefined || readable !== undefined || withoutKeys;
 }
 
 function* readAllKeys(lessor: Lessor, id: LeaseId, pauses: PauseCounter): Steps<Sequence<KeyVersion>> {
@@ -211,7 +211,7 @@ function* readKeysIfMatching(
   const { keys: interval, keysMax } = search;
   if (pauses.due((1 + keysMax) * slotsPerKey)) yield;
   const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
-  if (!isFiltered(search)) return search.withoutKeys && newest.length > 0 ? undefined : newest;
+  if (!isFiltered(search)) return newest;
   const hasNoOtherKeys = newest.length < keysMax;
   const allKeys = hasNoOtherKeys ? newest : yield* readAllKeys(lessor, id, pauses);
   if (!(yield* matches(id, allKeys, search, pauses))) return undefined;

@@ -60,3 +60,14 @@ test('listing all leases of a prefix takes steps in proportion to their number',
   };
   expect(countSteps(20_000)).toBeLessThan(8 * countSteps(4_000));
 });
+
+test('a search for leases without keys omits one that gains a key after the scan, even if it lists no keys', () => {
+  const driver = new MachineDriver(new StateMachine());
+  for (let id = 1n; id <= 300n; id++) driver.do({ type: 'grant', id, ttlMs: 1_000 });
+  const search = { keys: undefined, after: 0n, countMax: 300, withoutKeys: true, keysMax: 0 };
+  const stepCount = [...driver.machine.findLeases(search)].length;
+  const searching = driver.machine.findLeases(search);
+  for (let step = 0; step < stepCount; step++) searching.next();
+  driver.do(put('k', '', { lease: 300n }));
+  expect(runToCompletion(searching).leases.at(-1)?.id).toBe(299n);
+});
