@@ -171,7 +171,7 @@ export class BackendWriter {
 
   /** Compacts the log while there are no writes, because lagging members may have caught up. */
   #compactWhileIdle(nowMs: ActiveTime, diskLow: boolean): void {
-    if (!this.#isRetaining || nowMs - this.#writtenAtMs < backendFlushMsMax) return;
+    if (!this.retainsLog || nowMs - this.#writtenAtMs < backendFlushMsMax) return;
     this.#writtenAtMs = nowMs;
     this.#compactLog(diskLow);
   }

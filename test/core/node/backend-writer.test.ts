@@ -121,6 +121,21 @@ test('V4: the log after a snapshot is retained while its receiver loads it', () 
   expect(raft.base.index).toBe(115);
 });
 
+test('the log that was retained for a snapshot receiver is dropped once it catches up, even without writes', () => {
+  const fixture = setup(5);
+  const { backendWriter, machine, raft } = fixture;
+  const applyAndFlush = createFlusher(fixture);
+  applyAndFlush(1);
+  const receiver = { member: 2n, match: 0, silentTicks: 0 };
+  raft.followers.push(receiver);
+  backendWriter.onSnapshotSent(2n, 10, true);
+  applyAndFlush(2);
+  expect([raft.base.index, backendWriter.retainsLog]).toEqual([10, true]);
+  receiver.match = 20;
+  backendWriter.flush(machine, 100 * backendFlushMsMax, false);
+  expect([raft.base.index, backendWriter.retainsLog]).toEqual([15, false]);
+});
+
 test('V6: the log is not retained for a snapshot receiver that was removed or stays silent', () => {
   for (const end of ['gone', 'silent'] as const) {
     const fixture = setup(5);
