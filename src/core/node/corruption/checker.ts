@@ -57,6 +57,8 @@ export class CorruptionChecker {
    */
   #ownReport: DigestReport | undefined;
   #suspendReason: SuspendReason | undefined;
+  /** Whether the next snapshot replaces a state that was found to be wrong, even if that has been dropped since. */
+  #awaitsRepair = false;
   readonly #memoryCheck: MemoryCheckScheduler;
   /** Set from a failed check of the memory until a snapshot replaces the state. */
   #isMemoryCorrupt = false;
@@ -170,7 +172,8 @@ export class CorruptionChecker {
     this.#isMemoryCorrupt = false;
     this.#memoryCheck.cancel();
     if (this.#suspendReason === undefined || this.#raft.isHalted) return;
-    if (this.#suspendReason === 'corrupt') this.#ports.report({ type: 'repaired' });
+    if (this.#awaitsRepair) this.#ports.report({ type: 'repaired' });
+    this.#awaitsRepair = false;
     this.#suspendReason = undefined;
     this.#clients.resume();
   }
@@ -232,6 +235,7 @@ export class CorruptionChecker {
   #discardState(diagnostic: Diagnostic): void {
     this.#backendWriter.invalidate();
     this.#ports.report(diagnostic);
+    this.#awaitsRepair = true;
     this.#suspend('corrupt');
   }
 

@@ -211,6 +211,14 @@ test('when memory is short, the state is dropped before a snapshot is loaded, an
   expect(late.node.machine.lessor.count).toBe(1);
 });
 
+test('D6: a repair is reported even if the corrupt state was dropped for lack of memory', () => {
+  const harness = follower().receive(digestRequest(3));
+  harness.receive(mismatch(3)).finishBackendWrite();
+  harness.node.enqueue(stagedSnapshot([grant, { ...grant, id: 8n }], true).input);
+  harness.turn();
+  expect(harness.diagnostics.map(({ type }) => type)).toEqual(['localMismatch', 'repaired']);
+});
+
 test('K5: a member that starts without its backend rejects clients until it installs a snapshot', () => {
   const harness = new NodeHarness({}, true).follow(2, [empty(2, 2), commandEntry(3, 2, grant, 3n, 1)], 3);
   harness.barrier();
