@@ -9,23 +9,19 @@
  *    connections are served round-robin.
  * 3. `reserved`: the rest may arrive. If its connection stalls, it goes back to `unreserved`, and keeps its bytes.
  *    When more of them arrive, it is `waiting` again.
- * 4. `complete`: all of it has arrived. It keeps the reservation while its request waits for admission.
- * 5. `released`: it no longer counts. A cancelled upload comes here from any state.
+ * 4. `complete`: all of it has arrived. It keeps the reservation until its method runs.
+ * 5. `queued`: its request waits for admission. It keeps the reservation, because clients could otherwise upload faster
+ *    than the member processes their requests.
+ * 6. `released`: it no longer counts. A cancelled upload comes here from any state but `queued`.
  *
  * The bytes in the first two states count against a second limit. Beyond that, uploads are *evicted*, and fail.
- *
- * HTTP/2 has many uploads on one connection, and needs two more rules:
- *
- * - An account is *throttled* from when one of its uploads has to wait, until a tick finds that none waits any more.
- *   Its new streams get a smaller window.
- * - An account that stalls while it has waiting uploads is *suspended*, until its client sends something. It gets no
- *   reservation.
  *
  * The transport reports to an upload or an account, which passes that on to the budget. The budget makes all decisions.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
 import { smallMessageBytesMax } from './limits.ts';
+import { type Http2Control, UploadThrottle } from './upload-throttle.ts';
 
 export interface UploadLimits {
   /** Reserved bytes, per connection and in total. */
@@ -45,7 +41,7 @@ export interface UploadListener {
 /** A connection loses its reservations if less than this fraction of them arrives between two ticks of the budget. */
 const progressMin = 1 / 32;
 
-type UploadState = 'unreserved' | 'waiting' | 'reserved' | 'complete' | 'released';
+type UploadState = 'unreserved' | 'waiting' | 'reserved' | 'complete' | 'queued' | 'released';
 
 /** Whether the bytes of an upload in this state count against `unreservedBytesMax`. */
 function isEvictable(state: UploadState): boolean {
@@ -63,8 +59,6 @@ export class Upload implements Linked<Upload> {
   bufferedBytes = 0;
   sizeBytes = 0;
   reservedBytes = 0;
-  /** The request is in the admission queue, which puts off `release`. */
-  #awaitsAdmission = false;
 
   constructor(account: UploadAccount, listener: UploadListener) {
     this.account = account;
@@ -90,22 +84,19 @@ export class Upload implements Linked<Upload> {
     this.account.budget.complete(this);
   }
 
-  /**
-   * Reports that the request waits in the admission queue. It keeps its reservation there, because clients could
-   * otherwise upload faster than the member processes their requests.
-   */
+  /** Reports that the request has entered the admission queue. */
   keepWhileQueued(): void {
-    this.#awaitsAdmission = true;
+    this.account.budget.keepWhileQueued(this);
   }
 
+  /** Reports that the request has left the admission queue. */
   releaseFromQueue(): void {
-    this.#awaitsAdmission = false;
-    this.release();
+    this.account.budget.release(this);
   }
 
-  /** Ends the upload in any state. Does nothing while its request is queued, because `releaseFromQueue` follows. */
+  /** Ends the upload. A queued one is left alone, because the queue still holds its request. */
   release(): void {
-    if (!this.#awaitsAdmission) this.account.budget.release(this);
+    if (this.state !== 'queued') this.account.budget.release(this);
   }
 }
 
@@ -121,35 +112,22 @@ export class UploadAccount implements Linked<UploadAccount> {
   #reservedBytes = 0;
   /** Bytes that must still arrive before the next tick, or the connection counts as stalled. */
   #dueBytes = 0;
-  #isThrottled = false;
-  #isSuspended = false;
-  #onThrottle: ((isThrottled: boolean) => void) | undefined;
+  /** Only an HTTP/2 connection has one. */
+  throttle: UploadThrottle | undefined;
 
   constructor(budget: UploadBudget) {
     this.budget = budget;
   }
 
-  /**
-   * Each new HTTP/2 stream may send its initial flow control window without a reservation. While uploads have to wait,
-   * the connection is therefore *throttled*: it gives new streams a smaller window.
-   */
-  get isThrottled(): boolean {
-    return this.#isThrottled;
+  /** Call once for an HTTP/2 connection. */
+  enableThrottle(control: Http2Control): void {
+    this.throttle = new UploadThrottle(control);
   }
 
-  /**
-   * Only an HTTP/2 connection sets this callback, which sends SETTINGS with the window for new streams. It is called
-   * when `isThrottled` changes, and also by `suspend`, because a live client responds to SETTINGS. It must not call
-   * the budget.
-   */
-  onThrottle(callback: (isThrottled: boolean) => void): void {
-    this.#onThrottle = callback;
-  }
-
-  /** Call when the client of a multiplexed connection has sent anything. It ends a suspension. */
+  /** Call when an HTTP/2 client has sent anything, which ends a suspension. */
   recordInput(): void {
-    if (!this.#isSuspended) return;
-    this.#isSuspended = false;
+    if (this.throttle?.isSuspended !== true) return;
+    this.throttle.resume();
     this.budget.contend(this);
   }
 
@@ -163,8 +141,20 @@ export class UploadAccount implements Linked<UploadAccount> {
     return this.#receiving;
   }
 
+  /** The upload that gets this account's next reservation. There is none while the account is suspended. */
+  get nextUpload(): Upload | undefined {
+    if (this.#waiting.size === 0 || this.throttle?.isSuspended === true) return undefined;
+    const [oldest] = this.#waiting;
+    return oldest;
+  }
+
+  /** Whether a tick has nothing to do for this account. */
+  get isIdle(): boolean {
+    return this.#waiting.size === 0 && this.#receiving.size === 0 && this.throttle?.isThrottled !== true;
+  }
+
   /** Call after each change of an upload's state, with the change of its reservation. */
-  track(upload: Upload, addedReservedBytes = 0): void {
+  track(upload: Upload, addedReservedBytes: number): void {
     if (upload.state === 'waiting') this.#waiting.add(upload);
     else this.#waiting.delete(upload);
     if (upload.state === 'reserved') this.#receiving.add(upload);
@@ -174,7 +164,7 @@ export class UploadAccount implements Linked<UploadAccount> {
 
   /** The first reservation may exceed `bytesMax`, so that a message of any size can arrive. */
   mayReserve(bytes: number, bytesMax: number): boolean {
-    return !this.#isSuspended && (this.#reservedBytes === 0 || this.#reservedBytes + bytes <= bytesMax);
+    return this.#reservedBytes === 0 || this.#reservedBytes + bytes <= bytesMax;
   }
 
   /** Sets how much must arrive before the next tick. */
@@ -190,24 +180,6 @@ export class UploadAccount implements Linked<UploadAccount> {
   get hasStalled(): boolean {
     return this.#dueBytes > 0 && this.#receiving.size > 0;
   }
-
-  setThrottled(isThrottled: boolean): void {
-    if (this.#isThrottled === isThrottled) return;
-    this.#isThrottled = isThrottled;
-    this.#onThrottle?.(isThrottled);
-  }
-
-  /**
-   * Each reservation opens the flow control window of a stream. A paused client would get an open window for one upload
-   * after another, and use them all at once when it resumes. So a stalled connection is *suspended*: it gets no
-   * reservation until its client sends something.
-   */
-  suspend(): void {
-    const isHttp2 = this.#onThrottle !== undefined;
-    this.#isSuspended = isHttp2;
-    // The repeated SETTINGS ask the client for a response, which ends the suspension.
-    this.#onThrottle?.(this.#isThrottled);
-  }
 }
 
 export class UploadBudget {
@@ -217,11 +189,11 @@ export class UploadBudget {
   /** The uploads in the states `unreserved` and `waiting`. The one that has been silent the longest comes first. */
   readonly #unreserved = new LinkedQueue<Upload>();
   /**
-   * Accounts that wait for the total of reserved bytes to fall, in round-robin order. Any account may be added.
-   * `#dispatch` drops one that has nothing waiting, is suspended or is at its own limit, and `contend` adds it again.
+   * Accounts that want a reservation, in round-robin order. `#dispatch` drops one that cannot use its turn, and
+   * `contend` adds it again when that may have changed.
    */
   readonly #contenders = new LinkedQueue<UploadAccount>();
-  /** Includes every account that is throttled or is receiving with a reservation. */
+  /** The accounts that `tick` visits. It removes the idle ones. */
   readonly #active = new Set<UploadAccount>();
 
   constructor(limits: UploadLimits) {
@@ -242,30 +214,31 @@ export class UploadBudget {
 
   /** Call once a second. It passes the reservations of stalled connections on to others, and ends throttling. */
   tick(): void {
-    for (const account of this.#active) {
-      if (!account.hasStalled) continue;
-      for (const upload of account.receiving) this.#setState(upload, 'unreserved', 0);
-      // Without a waiting upload, it cannot get a reservation before its client sends more, and needs no suspension.
-      if (account.waiting.size > 0) account.suspend();
-      this.#contenders.add(account);
-    }
+    for (const account of this.#active) if (account.hasStalled) this.#revokeReservations(account);
     this.#dispatch();
-    // The progress due at the next tick includes that of the reservations that were just granted.
     for (const account of this.#active) {
+      // This includes the reservations that were just granted.
       account.expectProgress();
       // While other connections wait, the next large upload of this one would have to wait too.
-      if (account.waiting.size === 0 && this.#contenders.isEmpty) account.setThrottled(false);
-      if (account.receiving.size === 0 && !account.isThrottled) this.#active.delete(account);
+      if (account.waiting.size === 0 && this.#contenders.isEmpty) account.throttle?.setThrottled(false);
+      if (account.isIdle) this.#active.delete(account);
     }
     // The bytes of the uploads that have lost their reservations now count as unreserved.
     this.#evict();
+  }
+
+  #revokeReservations(account: UploadAccount): void {
+    for (const upload of account.receiving) this.#setState(upload, 'unreserved', 0);
+    // Without a waiting upload, it cannot get a reservation before its client sends more, and needs no suspension.
+    if (account.waiting.size > 0) account.throttle?.suspend();
+    if (account.nextUpload !== undefined) this.#contenders.add(account);
   }
 
   // Called by `Upload` and `UploadAccount`
 
   update(upload: Upload, bufferedBytes: number, sizeBytes: number): void {
     const { account, state } = upload;
-    if (state === 'complete' || state === 'released') return;
+    if (state === 'complete' || state === 'queued' || state === 'released') return;
     const addedBytes = bufferedBytes - upload.bufferedBytes;
     upload.bufferedBytes = bufferedBytes;
     // A connection's uploads share one socket, where the bytes of a waiting upload may delay those of a reserved one.
@@ -277,13 +250,17 @@ export class UploadBudget {
     // It has just been heard from, so it becomes the last to be evicted.
     this.#unreserved.remove(upload);
     this.#unreserved.add(upload);
-    if (state === 'unreserved' && sizeBytes > smallMessageBytesMax) this.#enqueue(upload);
+    if (state === 'unreserved' && sizeBytes > smallMessageBytesMax) this.#requestReservation(upload);
     this.#evict();
   }
 
   complete(upload: Upload): void {
     if (upload.state === 'reserved') this.#setState(upload, 'complete', upload.reservedBytes);
     else this.release(upload);
+  }
+
+  keepWhileQueued(upload: Upload): void {
+    if (upload.state === 'complete') this.#setState(upload, 'queued', upload.reservedBytes);
   }
 
   release(upload: Upload): void {
@@ -293,24 +270,23 @@ export class UploadBudget {
 
   /** Lets the account's waiting uploads, if any, compete for reservations again, and grants those that fit. */
   contend(account: UploadAccount): void {
-    if (account.waiting.size > 0) this.#contenders.add(account);
+    if (account.nextUpload !== undefined) this.#contenders.add(account);
     this.#dispatch();
   }
 
-  #enqueue(upload: Upload): void {
+  #requestReservation(upload: Upload): void {
     const { account } = upload;
     this.#setState(upload, 'waiting', 0);
-    this.#active.add(account);
     this.#contenders.add(account);
     this.#dispatch(upload);
-    if (upload.isWaiting) account.setThrottled(true);
+    if (upload.isWaiting) account.throttle?.setThrottled(true);
   }
 
   /** Grants reservations in order until one does not fit. `newcomer` has not waited, so its listener is not called. */
   #dispatch(newcomer?: Upload): void {
     const { perConnectionBytesMax, reservedBytesMax } = this.#limits;
     for (let account = this.#contenders.first; account !== undefined; account = this.#contenders.first) {
-      const [upload] = account.waiting;
+      const upload = account.nextUpload;
       // A message is charged at most half of the total, so that any size fits and none excludes all others.
       const bytes = Math.min(upload?.sizeBytes ?? 0, reservedBytesMax / 2);
       if (upload === undefined || !account.mayReserve(bytes, perConnectionBytesMax)) {
@@ -341,6 +317,7 @@ export class UploadBudget {
     upload.reservedBytes = reservedBytes;
     this.#reservedBytes += addedReservedBytes;
     upload.account.track(upload, addedReservedBytes);
+    if (state === 'waiting' || state === 'reserved') this.#active.add(upload.account);
   }
 
   #evict(): void {

@@ -58,16 +58,17 @@ test.each([
 test('a queued request keeps its reservation after its call ends, and through ticks', () => {
   const { budget, events, start } = createBudget();
   const account = budget.account();
+  account.enableThrottle({ setThrottled() {}, probe() {} });
   const queued = start(account, 'queued', 2 * mb);
   start(account, 'next');
   queued.complete();
   queued.keepWhileQueued();
   queued.release();
   for (let ticks = 0; ticks < 3; ticks++) budget.tick();
-  expect([events, account.isThrottled]).toEqual([[], true]);
+  expect([events, account.throttle?.isThrottled]).toEqual([[], true]);
   queued.releaseFromQueue();
   budget.tick();
-  expect([events, account.isThrottled]).toEqual([['next continues'], false]);
+  expect([events, account.throttle?.isThrottled]).toEqual([['next continues'], false]);
 });
 
 test('the upload that has been silent the longest is evicted, never one with a reservation', () => {

@@ -35,9 +35,9 @@ function outcome(decode: () => RequestHeaders): string | undefined {
       headers.contentType,
       headers.get('token'),
       headers.listBytes,
-      headers.wellFormed,
+      headers.isValidRequest,
     ].join();
-    if (headers.wellFormed) assert.doesNotMatch(text, /[\0\r\n]/);
+    if (headers.isValidRequest) assert.doesNotMatch(text, /[\0\r\n]/);
     return text;
   } catch (error) {
     if (error instanceof ConnectionError && error.code === errorCodes.compression) return undefined;

@@ -3,9 +3,7 @@
  * - Input: each chunk from the socket is parsed, and then the RPCs whose requests it completed are run. A busy
  *   connection pauses until the next event loop iteration, so that it cannot delay the others.
  * - Output: frames collect until `GrpcServer` calls `send`, so that many responses share one write. Until the client
- *   reads them, they count against the *send budget* (`listener/send-budget.ts`). Bytes are charged with `tryReserve`
- *   and never released: when the charges reach a limit, the budget recounts with `#countBufferedBytes`. It then
- *   refuses a charge beyond this connection's limit, or destroys the fullest connections if the total is too high.
+ *   reads them, they count against the *send budget* (`listener/send-budget.ts`).
  * - Lifetime: the server's *preface*, its first frames, makes the connection usable for a gRPC client. A GOAWAY frame
  *   tells the client to open another connection, while its open RPCs finish.
  */
@@ -20,7 +18,7 @@ import {
 import type { SharedLimit } from '../../base/shared-limit.ts';
 import type { UploadAccount } from '../../base/upload-budget.ts';
 import { libraryUserAgent } from '../../proto/user-agent.ts';
-import { Connection, writerBytes } from '../http2/connection.ts';
+import { Connection } from '../http2/connection.ts';
 import type { FrameWriter } from '../http2/frame-writer.ts';
 import { errorCodes } from '../http2/protocol.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
@@ -29,20 +27,17 @@ import type { ConnectionHost } from '../http2/streams.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import { distrustEvent } from '../tls/certificate-policy.ts';
 import { clientCommonName } from '../tls/common-name.ts';
-import type { Call, CallConnection, CallOptions } from './call.ts';
+import type { CallConnection, CallOptions } from './call.ts';
 import type { Deadlines } from './deadlines.ts';
 import { encodeStatusMessage } from './framing.ts';
 import type { AcceptedConnection } from './listener/protocol-server.ts';
 import { LivenessTracker } from './liveness-tracker.ts';
+import { SocketOutput } from './socket-output.ts';
 
 /** Frames parsed before yielding to the event loop. HEADERS and RST_STREAM count as several. */
 const frameWorkMax = 384;
 /** RPCs of a closed connection that are aborted before yielding to the event loop. */
 const abortsPerIterationMax = 128;
-/** Smaller output is copied to the socket, which would otherwise keep a whole write buffer in memory for it. */
-const zeroCopyBytesMin = writerBytes / 4;
-/** A timeout that is measured from this time never expires. */
-const infiniteFutureMs = Number.POSITIVE_INFINITY;
 
 /** The state that all connections share. `GrpcServer` implements it. */
 export interface GrpcHost {
@@ -68,22 +63,21 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readonly #host: GrpcHost;
   #lastRedirectMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
+  readonly #output: SocketOutput;
   #name: string | undefined;
   #liveness: LivenessTracker | undefined;
   /** Calls whose request arrived in the chunk being read. */
-  #readyCalls: Call[] = [];
+  #readyCalls: { run(): void }[] = [];
   #isSendRequested = false;
-  /** `goAway` has asked the client to open another connection. Other causes of a GOAWAY do not set this. */
-  #isGoingAway = false;
-  /** The unused part of a write buffer that the socket references. It counts against the send budget until 'drain'. */
-  #pinnedBytes = 0;
+  #wasAskedToReconnect = false;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   lastReadMs: number;
   lastPingMs: number;
-  /** When the last stream ended, or `infiniteFutureMs` once `shutdownIdle` has handled the idle timeout. */
-  idleSinceMs: number;
-  /** When the preface was sent, or `infiniteFutureMs` while it is delayed. `Reconnects` times its GOAWAY by this. */
-  readySinceMs: number;
+  #isPrefaceDelayed = false;
+  #prefaceSentMs: number;
+  #lastStreamEndMs: number;
+  /** `shutdownIdle` has been called since the last stream ended. */
+  #isIdleHandled = false;
   /** Whether a request has arrived. */
   isUsed = false;
   /** The client is this project's Node.js library. */
@@ -93,17 +87,18 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.accepted = accepted;
     this.certificateName = host.options.certificatesNameUsers ? clientCommonName(accepted.socket) : undefined;
     this.#socket = accepted.socket;
+    this.#output = new SocketOutput(accepted.socket);
     this.#host = host;
     this.options = host.options;
     this.deadlines = host.deadlines;
     this.lastReadMs = performance.now();
     this.lastPingMs = this.lastReadMs;
-    this.idleSinceMs = this.lastReadMs;
-    this.readySinceMs = this.lastReadMs;
+    this.#lastStreamEndMs = this.lastReadMs;
+    this.#prefaceSentMs = this.lastReadMs;
     const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
     this.http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
     accepted.trackBufferedBytes(() => this.#countBufferedBytes());
-    accepted.uploads.onThrottle((isThrottled) => this.http2.streams.setThrottled(isThrottled));
+    accepted.uploads.enableThrottle(this.http2.streams.receiveWindows);
   }
 
   get name(): string {
@@ -138,13 +133,13 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Parses a chunk. Returns false if it has so many frames that the rest waits for the next event loop iteration. */
   #read(chunk: Buffer): boolean {
-    const { streams } = this.http2;
-    const { unconsumedBytes } = streams;
+    const { receiveWindows } = this.http2.streams;
+    const unconsumedBefore = receiveWindows.unconsumedBytes;
     // A stalled client gets no memory for its uploads until it sends something.
     this.uploads.recordInput();
     const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
-    // Charge the input that paused RPCs have not read. It cannot be rejected, because flow control has allowed it.
-    if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
+    // Paused RPCs keep their input in memory.
+    this.#chargeMemoryInUse(receiveWindows.unconsumedBytes - unconsumedBefore);
     if (consumed < chunk.length) this.#deferReading(chunk.subarray(consumed));
     if (this.#readyCalls.length > 0) this.#runReadyCalls();
     return consumed === chunk.length;
@@ -163,7 +158,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     });
   }
 
-  runAfterChunk(call: Call): void {
+  runAfterChunk(call: { run(): void }): void {
     this.#readyCalls.push(call);
   }
 
@@ -182,30 +177,43 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   addBacklog(bytes: number): void {
-    this.http2.streams.addBacklog(bytes);
+    this.http2.streams.receiveWindows.addBacklog(bytes);
   }
 
-  /** A lingering stream is one whose response has ended while the client is still sending. */
+  /** A response has ended before its request. If the input that has arrived ends the request, no reset is needed. */
   onLingering(): void {
     setImmediate(() => this.http2.streams.resetLingering());
   }
 
-  // Output
+  // The send budget. Nothing is released explicitly: when the charges reach a limit, it calls `#countBufferedBytes`.
 
-  tryReserve(bytes: number, pieces = 1): boolean {
+  /** Unsent output, and the input of paused RPCs. */
+  #countBufferedBytes(): number {
+    const { bufferedBytes, receiveWindows } = this.http2.streams;
+    return bufferedBytes + receiveWindows.unconsumedBytes + this.#output.bufferedBytes;
+  }
+
+  tryReserveResponse(bytes: number, pieces = 1): boolean {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
-  get full(): boolean {
+  /** This memory cannot be refused. If it does not fit, the budget has just counted it with all the rest. */
+  #chargeMemoryInUse(bytes: number): void {
+    if (bytes > 0) this.accepted.tryReserve(bytes);
+  }
+
+  get isSendBudgetFull(): boolean {
     return this.accepted.full;
   }
 
   /** A long text is truncated if it does not fit into the send budget. */
   encodeStatusMessage(message: string): string {
     const text = encodeStatusMessage(message);
-    const fits = text.length <= statusTextCongestedBytesMax || this.tryReserve(text.length);
+    const fits = text.length <= statusTextCongestedBytesMax || this.tryReserveResponse(text.length);
     return fits ? text : encodeStatusMessage(message, statusTextCongestedBytesMax);
   }
+
+  // Output
 
   requestSend(): void {
     if (this.#isSendRequested) return;
@@ -217,47 +225,23 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   send(writer: FrameWriter): void {
     this.#isSendRequested = false;
     const socket = this.#socket;
-    if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed()) return;
+    if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed) return;
     // The send budget may destroy the socket during the loop.
     for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax;) {
       more = this.http2.write(writer);
-      if (writer.length > 0) this.#write(writer);
+      if (writer.length > 0) this.#chargeMemoryInUse(this.#output.write(writer));
     }
-    if (!this.http2.ended) return;
-    // The socket stays open until the client closes it or the timeout expires. A closed socket would respond to further
-    // input with a TCP reset, which can discard the last frames.
-    this.accepted.onTimeout(undefined);
-    this.accepted.setTimeout(grpcGoawayMsMax);
-    socket.end();
+    if (this.http2.ended) this.#endSocket();
   }
 
   /**
-   * Passes the writer's contents to the socket, and leaves the writer empty, because all connections share it. Large
-   * output is not copied if the socket is empty, as the kernel then usually takes it at once. If the kernel takes only
-   * a part, the socket keeps the writer's buffer, and the writer gets a new one.
+   * A closed socket would respond to further input with a TCP reset, which can discard the last frames. So it stays
+   * open for a while, unless the client closes it.
    */
-  #write(writer: FrameWriter): void {
-    const socket = this.#socket;
-    if (writer.length < zeroCopyBytesMin || socket.writableLength > 0) {
-      socket.write(writer.take());
-      return;
-    }
-    socket.write(writer.written);
-    if (socket.writableLength === 0) {
-      writer.clear();
-      return;
-    }
-    this.#pinnedBytes = writer.buffer.length - socket.writableLength;
-    writer.detach();
-    // The memory is in use even if the budget refuses it. The next recount then includes it.
-    this.accepted.tryReserve(this.#pinnedBytes);
-  }
-
-  /** The memory that counts against the send budget: unsent output, and the input of paused RPCs. */
-  #countBufferedBytes(): number {
-    const { bufferedBytes, unconsumedBytes } = this.http2.streams;
-    if (this.#socket.writableLength === 0) this.#pinnedBytes = 0;
-    return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes;
+  #endSocket(): void {
+    this.accepted.onTimeout(() => this.destroy());
+    this.accepted.setTimeout(grpcGoawayMsMax);
+    this.#socket.end();
   }
 
   // Lifetime
@@ -267,18 +251,20 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
    * the server's preface, whereas other HTTP/2 clients send their request at once.
    */
   delayPreface(delay: Promise<void>): void {
-    this.readySinceMs = infiniteFutureMs;
+    this.#isPrefaceDelayed = true;
     void delay.then(() => this.#sendPreface());
   }
 
-  #isPrefaceDelayed(): boolean {
-    return this.readySinceMs === infiniteFutureMs;
+  #sendPreface(): void {
+    if (!this.#isPrefaceDelayed) return;
+    this.#isPrefaceDelayed = false;
+    this.#prefaceSentMs = performance.now();
+    this.requestSend();
   }
 
-  #sendPreface(): void {
-    if (!this.#isPrefaceDelayed()) return;
-    this.readySinceMs = performance.now();
-    this.requestSend();
+  /** How long the client has been able to use the connection. */
+  readyMs(nowMs: number): number {
+    return this.#isPrefaceDelayed ? 0 : nowMs - this.#prefaceSentMs;
   }
 
   /**
@@ -288,15 +274,15 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   tryRedirect(): boolean {
     // The library retries after an ordinary error too, and can then report its cause.
     if (this.#isLibrary) return false;
-    // After a GOAWAY, no retry can arrive on this connection.
-    if (this.#isGoingAway) return true;
+    // The retry will use another connection.
+    if (this.#wasAskedToReconnect) return true;
     if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
     this.#lastRedirectMs = this.lastReadMs;
     return true;
   }
 
   goAway(): void {
-    this.#isGoingAway = true;
+    this.#wasAskedToReconnect = true;
     this.http2.shutdown();
   }
 
@@ -311,16 +297,22 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   onIdle(): void {
-    this.idleSinceMs = performance.now();
+    this.#lastStreamEndMs = performance.now();
+    this.#isIdleHandled = false;
+  }
+
+  /** Whether `shutdownIdle` is due, because there has been no stream for `idleMs`. */
+  needsIdleShutdown(nowMs: number, idleMs: number): boolean {
+    return !this.#isIdleHandled && this.http2.streams.count === 0 && nowMs - this.#lastStreamEndMs >= idleMs;
   }
 
   /**
    * Sends GOAWAY on an idle connection, and destroys it shortly afterwards if it has never had a request. Any other
    * client may only be paused, and send a request when it resumes, before it reads the GOAWAY. Such a connection stays
-   * open until the keepalive times out.
+   * open until the keepalive times out. If the client responds, `#endSocket` replaces this timeout.
    */
   shutdownIdle(): void {
-    this.idleSinceMs = infiniteFutureMs;
+    this.#isIdleHandled = true;
     this.http2.shutdown();
     this.accepted.setTimeout(grpcGoawayMsMax);
     this.accepted.onTimeout(() => {

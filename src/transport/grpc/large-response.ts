@@ -24,8 +24,11 @@ export interface ResponseTarget extends Outgoing {
   readonly hasEnded: boolean;
   /** A message is only partly written. */
   isMidMessage: boolean;
-  /** `tryReserve` charges `bytes` to the send budget, and returns false if they do not fit. */
-  readonly connection: { readonly options: { readonly scheduler: Scheduler }; tryReserve(bytes: number): boolean };
+  /** `tryReserveResponse` charges `bytes` to the send budget, and returns false if they do not fit. */
+  readonly connection: {
+    readonly options: { readonly scheduler: Scheduler };
+    tryReserveResponse(bytes: number): boolean;
+  };
   failWith(name: TransportFailure): void;
   /** Resolves when at most `bytes` are buffered. */
   whenWritable(bytes?: number): Promise<void>;
@@ -56,7 +59,7 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
     const next = await scheduler.run('bulk', () => chunks.next(), call.peer);
     if (next.done === true || call.hasEnded) break;
     // Chunks are sent even over budget, or the response might never finish.
-    const bytesMax = call.connection.tryReserve(next.value.length) ? bufferedBytesMax : 0;
+    const bytesMax = call.connection.tryReserveResponse(next.value.length) ? bufferedBytesMax : 0;
     stream.sendRaw(next.value);
     queued.push(next.value);
     if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);

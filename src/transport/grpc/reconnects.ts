@@ -11,9 +11,9 @@
 
 /** The parts of `GrpcConnection` that are needed here. */
 interface OpenConnection {
-  readonly readySinceMs: number;
   readonly isUsed: boolean;
   readonly hasOpenLibraryCalls: boolean;
+  readyMs(nowMs: number): number;
   goAway(): void;
 }
 
@@ -74,7 +74,7 @@ export class Reconnects {
       if (!isEarly && !connection.isUsed) continue;
       // The library reconnects by itself, and grpc-js would drop its open calls at the first ping after a GOAWAY.
       if (connection.hasOpenLibraryCalls) continue;
-      if (nowMs - connection.readySinceMs >= readyMsMax) connection.goAway();
+      if (connection.readyMs(nowMs) >= readyMsMax) connection.goAway();
     }
   }
 

@@ -179,7 +179,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #checkTimeouts(nowMs: number): void {
     const { intervalMs, timeoutMs } = this.#keepalive;
     for (const connection of this.#connections) {
-      if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
+      if (connection.needsIdleShutdown(nowMs, this.#idleMs)) {
         connection.shutdownIdle();
       } else if (connection.http2.isPingOutstanding) {
         // A ping may be sent before `intervalMs` of silence, for proxies or to diagnose a lost lease. A client that is

@@ -215,7 +215,7 @@ export class Connection implements FrameSink {
       this.#control.queuePing(flags.ack, bytes, from);
       this.#host.requestSend();
     } else if (hasPayload(bytes, from, shutdownPayload)) {
-      const awaitsFinalGoAway = this.#shuttingDown && this.streams.acceptedIdMax === int31Max;
+      const awaitsFinalGoAway = this.#shuttingDown && this.streams.isAccepting;
       if (awaitsFinalGoAway) this.#sendFinalGoAway();
     } else this.isPingOutstanding = false;
   }

@@ -33,7 +33,7 @@ export class RequestHeaders implements FieldSink {
   }
 
   /** Whether it is a request that HTTP/2 allows. */
-  get wellFormed(): boolean {
+  get isValidRequest(): boolean {
     return !this.malformed && this.method !== '' && this.#scheme !== '' && this.path !== '';
   }
 

@@ -9,12 +9,12 @@
  * - Other requests: `respond`, `sendRaw`, then `endBody`. The frames are HEADERS and DATA.
  */
 
-import { emptyBytes } from '../../base/bytes.ts';
-import { streamWindowBytes, waitingMessageBytes } from '../../base/limits.ts';
+import { streamWindowBytes } from '../../base/limits.ts';
 import type { Upload } from '../../base/upload-budget.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
+import { grpcPrefixBytes, ResponseBody } from './response-body.ts';
 
 /** Receives the events of a stream. `Call` implements it for gRPC, and `Http2Exchange` for other requests. */
 export interface StreamHandler {
@@ -58,16 +58,18 @@ export interface StreamOwner {
  */
 export type StopReason = 'idle' | 'full' | 'connection' | 'yield';
 
-/** A response that is not gRPC. */
-interface HttpOutput {
-  /** Unsent header blocks; an interim response may precede the final one. */
-  readonly headerBlocks: { readonly status: number; readonly fields: readonly ResponseField[] }[];
-  /** The whole body is queued. */
-  complete: boolean;
+/**
+ * - `open`: the handler may add to the response.
+ * - `complete`: the handler has ended it, and some of it is not written yet.
+ * - `written`: its last frame, which has the flag END_STREAM, is written.
+ */
+type ResponsePhase = 'open' | 'complete' | 'written';
+
+interface HeaderBlock {
+  readonly status: number;
+  readonly fields: readonly ResponseField[];
 }
 
-/** gRPC's message prefix: a compressed flag and the length. */
-const prefixBytes = 5;
 /** DATA frames that a stream may write before it yields to the next queued stream. */
 const framesPerQuantum = 4;
 /** Space for one DATA frame and two HEADERS frames. */
@@ -81,7 +83,7 @@ export class Stream {
   handler: StreamHandler | undefined;
   /** An additional response header. It must be set before anything is sent. */
   extraHeader: ResponseField | undefined;
-  /** The bytes that the client may still send. It may have been told less since (`Streams.#announcedWindow`). */
+  /** The bytes that the client may still send. `ReceiveWindows` keeps this and `unconsumedBytes`. */
   receiveWindow = streamWindowBytes;
   /** A SETTINGS change can make it negative. */
   sendWindow: number;
@@ -92,10 +94,9 @@ export class Stream {
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
   headersSent = false;
-  /** Whether the client (remote) and the server (local) have sent END_STREAM. */
+  /** The client has sent END_STREAM. */
   remoteEnded = false;
-  localEnded = false;
-  /** Removed from its connection. */
+  /** Removed from its connection, which a reset does in any phase. */
   closed = false;
   /** In the connection's `SendQueue`. */
   queued = false;
@@ -104,22 +105,14 @@ export class Stream {
    * sent data, by which it finds the stream that has waited longest.
    */
   waitingSinceOpening = 0;
-  /** Bytes of messages, with prefixes, not yet written into frames. */
-  unsentBytes = 0;
+  #phase: ResponsePhase = 'open';
+  readonly #body = new ResponseBody();
+  /** The status of a gRPC response, from `end` until it is written or dropped. Its text counts as buffered. */
+  #status: GrpcStatus | undefined;
+  /** The unwritten headers of any other response, of which an interim one may precede the final one. */
+  #httpHeaders: HeaderBlock[] | undefined;
   /** -1 if no `onDrain` call is requested. */
   #drainThreshold = -1;
-  /** Includes a message that is partly written. */
-  unsentMessages = 0;
-  /** The first unsent message, the length of the prefix to add (0 if it has one), and how much of both is written. */
-  #message: Uint8Array = emptyBytes;
-  #prefix = 0;
-  #messageOffset = 0;
-  /** The messages after the first. Most streams have only one, so this is created on demand. */
-  #backlog: MessageQueue | undefined;
-  /** Set by `end`, for gRPC. Its text counts as buffered until it is written. */
-  #status: GrpcStatus | undefined;
-  /** Set by `respond`, for other requests. */
-  #http: HttpOutput | undefined;
 
   constructor(id: number, owner: StreamOwner, weight: number, sendWindow: number) {
     this.id = id;
@@ -130,12 +123,31 @@ export class Stream {
 
   /** The response is complete, though it may not have been sent yet. */
   get ending(): boolean {
-    return this.#status !== undefined || this.#http?.complete === true;
+    return this.#phase !== 'open';
   }
+
+  /** The server has sent END_STREAM. */
+  get localEnded(): boolean {
+    return this.#phase === 'written';
+  }
+
+  get unsentBytes(): number {
+    return this.#body.unsentBytes;
+  }
+
+  get unsentMessages(): number {
+    return this.#body.unsentMessages;
+  }
+
+  get bufferedBytes(): number {
+    return this.#body.bufferedBytes;
+  }
+
+  // Called by the handler
 
   /** Queues a message, which is sent as windows allow. */
   sendMessage(message: Uint8Array): void {
-    this.#send(message, prefixBytes);
+    this.#send(message, grpcPrefixBytes);
   }
 
   /** Queues messages that already have their prefixes, or a chunk of an HTTP body. */
@@ -151,35 +163,24 @@ export class Stream {
     return true;
   }
 
-  /** The memory charged for unsent messages: their bytes, plus a fixed overhead each. */
-  get bufferedBytes(): number {
-    return this.unsentBytes + this.unsentMessages * waitingMessageBytes;
-  }
-
-  #send(message: Uint8Array, prefix: number): void {
-    if (this.closed || this.ending || message.length + prefix === 0) return;
-    if (this.unsentMessages++ === 0) {
-      this.#message = message;
-      this.#prefix = prefix;
-    } else {
-      this.#backlog ??= new MessageQueue();
-      this.#backlog.add(message, prefix);
-    }
-    const bytes = message.length + prefix;
-    this.unsentBytes += bytes;
-    this.#owner.addBuffered(bytes + waitingMessageBytes);
+  #send(message: Uint8Array, prefixBytes: number): void {
+    if (this.closed || this.ending || message.length + prefixBytes === 0) return;
+    const before = this.bufferedBytes;
+    this.#body.add(message, prefixBytes);
+    this.#owner.addBuffered(this.bufferedBytes - before);
     if (!this.queued) this.#owner.enqueue(this);
   }
 
   /** Ends the response after all queued messages. */
   end(status: GrpcStatus): void {
     if (this.closed || this.ending) return;
+    this.#phase = 'complete';
     this.#status = status;
     this.#owner.addBuffered(status.text.length);
     if (!this.queued) this.#owner.enqueue(this);
   }
 
-  /** Responds with only an HTTP status. Ignored after a message. */
+  /** Responds with only an HTTP status, instead of `respond`. Ignored after a message. */
   reject(httpStatus: number): void {
     if (this.closed || this.ending || this.headersSent || this.unsentBytes > 0) return;
     this.respond(httpStatus);
@@ -189,14 +190,14 @@ export class Stream {
   /** Queues the headers of a response that is not gRPC. Continue with `sendRaw` and `endBody`. */
   respond(status: number, fields: readonly ResponseField[] = []): void {
     if (this.closed || this.ending) return;
-    this.#http ??= { headerBlocks: [], complete: false };
-    this.#http.headerBlocks.push({ status, fields });
+    this.#httpHeaders ??= [];
+    this.#httpHeaders.push({ status, fields });
     this.#owner.enqueue(this);
   }
 
   endBody(): void {
-    if (this.closed || this.#http === undefined) return;
-    this.#http.complete = true;
+    if (this.closed || this.ending || this.#httpHeaders === undefined) return;
+    this.#phase = 'complete';
     this.#owner.enqueue(this);
   }
 
@@ -220,15 +221,18 @@ export class Stream {
     this.#drainThreshold = bytes;
   }
 
+  // Called by the connection
+
   /** Whether it has output that its own window permits. */
   get sendable(): boolean {
-    if (this.#http !== undefined && this.#http.headerBlocks.length > 0) return true;
-    return this.unsentBytes > 0 ? this.sendWindow > 0 : this.ending && !this.localEnded;
+    if (this.#httpHeaders !== undefined && this.#httpHeaders.length > 0) return true;
+    return this.unsentBytes > 0 ? this.sendWindow > 0 : this.#phase === 'complete';
   }
 
   /** Writes at most `framesPerQuantum` DATA frames. */
   write(out: FrameWriter, encoder: HpackEncoder): StopReason {
-    const reason = this.#http === undefined ? this.#writeGrpc(out, encoder) : this.#writeHttp(out, encoder, this.#http);
+    const blocks = this.#httpHeaders;
+    const reason = blocks === undefined ? this.#writeGrpc(out, encoder) : this.#writeHttp(out, encoder, blocks);
     if (this.bufferedBytes <= this.#drainThreshold) {
       this.#drainThreshold = -1;
       this.handler?.onDrain();
@@ -240,155 +244,79 @@ export class Stream {
   drop(): void {
     this.closed = true;
     this.#owner.addBuffered(-this.bufferedBytes);
-    if (!this.localEnded) this.#owner.addBuffered(-(this.#status?.text.length ?? 0));
-    this.unsentBytes = 0;
-    this.unsentMessages = 0;
-    this.#message = emptyBytes;
-    this.#backlog = undefined;
+    this.#body.clear();
+    this.#releaseStatus();
   }
 
   #writeGrpc(out: FrameWriter, encoder: HpackEncoder): StopReason {
-    for (let frames = 0; ;) {
+    for (let frames = 0; this.unsentBytes > 0; frames++) {
       if (out.freeBytes < writeSpaceBytes) return 'full';
-      if (!this.headersSent && !this.#writeHeaders(out, encoder)) return 'idle';
-      if (this.unsentBytes === 0) {
-        if (this.#status !== undefined && !this.localEnded) {
-          encoder.writeTrailers(out, this.id, this.#status);
-          this.#endLocal();
-        }
-        return 'idle';
-      }
+      if (!this.headersSent) encoder.writeHeaders(out, this.id, this.extraHeader);
+      this.headersSent = true;
       if (this.sendWindow <= 0) return 'idle';
       if (this.#owner.sendWindow <= 0) return 'connection';
-      if (frames++ === framesPerQuantum) return 'yield';
-      this.#writeData(out, Math.min(this.unsentBytes, framePayloadBytesMax, this.sendWindow, this.#owner.sendWindow));
+      if (frames === framesPerQuantum) return 'yield';
+      this.#writeData(out, this.#fitIntoFrame(this.unsentBytes), flags.none);
     }
+    if (out.freeBytes < writeSpaceBytes) return 'full';
+    if (this.#status === undefined) return 'idle';
+    // Without messages, the headers and the status share one frame.
+    if (this.headersSent) encoder.writeTrailers(out, this.id, this.#status);
+    else encoder.writeTrailersOnly(out, this.id, this.#status, this.extraHeader);
+    this.headersSent = true;
+    this.#onLastFrame();
+    return 'idle';
   }
 
-  /**
-   * Each pass writes one header block or, after these, one DATA frame. Two chunks of the body never share a frame,
-   * because some clients parse each frame as one JSON value.
-   */
-  #writeHttp(out: FrameWriter, encoder: HpackEncoder, http: HttpOutput): StopReason {
-    for (let frames = 0; this.sendable; frames++) {
+  #writeHttp(out: FrameWriter, encoder: HpackEncoder, blocks: HeaderBlock[]): StopReason {
+    let frames = 0;
+    for (; blocks.length > 0; frames++) {
       if (out.freeBytes < writeSpaceBytes) return 'full';
-      if (frames === framesPerQuantum) return 'yield';
-      const block = http.headerBlocks.shift();
-      const remaining = block === undefined ? this.#message.length - this.#messageOffset : 0;
-      if (remaining > 0 && this.#owner.sendWindow <= 0) return 'connection';
-      const bytes = Math.max(0, Math.min(remaining, framePayloadBytesMax, this.sendWindow, this.#owner.sendWindow));
-      // The last frame carries END_STREAM. If the body was ended after all of it was sent, that frame is empty.
-      const endStream = http.complete && http.headerBlocks.length === 0 && bytes === this.unsentBytes;
-      if (block === undefined) this.#writeData(out, bytes, endStream ? flags.endStream : 0);
-      else {
-        encoder.writeHttpHeaders(out, this.id, block.status, block.fields, endStream);
-        // A status of 1xx is an interim response.
-        this.headersSent = block.status >= 200;
-      }
-      if (endStream) this.#endLocal();
+      const { status, fields } = blocks.shift() as HeaderBlock;
+      const isLastFrame = this.#phase === 'complete' && blocks.length === 0 && this.unsentBytes === 0;
+      encoder.writeHttpHeaders(out, this.id, status, fields, isLastFrame);
+      // A status of 1xx is an interim response.
+      this.headersSent = status >= 200;
+      if (isLastFrame) this.#onLastFrame();
+    }
+    // If the body is ended after all of it was written, an empty frame carries END_STREAM. That needs no window.
+    for (; this.sendable; frames++) {
+      if (out.freeBytes < writeSpaceBytes) return 'full';
+      if (frames >= framesPerQuantum) return 'yield';
+      if (this.unsentBytes > 0 && this.#owner.sendWindow <= 0) return 'connection';
+      // Two chunks of the body never share a frame, because some clients parse each frame as one JSON value.
+      const bytes = this.#fitIntoFrame(this.#body.firstMessageBytes);
+      const isLastFrame = this.#phase === 'complete' && bytes === this.unsentBytes;
+      this.#writeData(out, bytes, isLastFrame ? flags.endStream : flags.none);
+      if (isLastFrame) this.#onLastFrame();
     }
     return 'idle';
   }
 
-  /** Writes the response headers, if there is a response yet. Returns whether messages follow. */
-  #writeHeaders(out: FrameWriter, encoder: HpackEncoder): boolean {
-    if (this.unsentBytes > 0) {
-      encoder.writeHeaders(out, this.id, this.extraHeader);
-      this.headersSent = true;
-      return true;
-    }
-    if (this.#status !== undefined) {
-      // Without messages, the headers and the status share one frame.
-      encoder.writeTrailersOnly(out, this.id, this.#status, this.extraHeader);
-      this.headersSent = true;
-      this.#endLocal();
-    }
-    return false;
+  /** Returns how many of `bytes` the frame size and both windows allow. */
+  #fitIntoFrame(bytes: number): number {
+    return Math.max(0, Math.min(bytes, framePayloadBytesMax, this.sendWindow, this.#owner.sendWindow));
   }
 
-  #endLocal(): void {
-    this.localEnded = true;
-    this.#owner.addBuffered(-(this.#status?.text.length ?? 0));
-    this.#owner.onResponseEnd(this);
-  }
-
-  /** Writes one frame with the next `bytes` of unsent messages. It may begin and end anywhere, even within a prefix. */
-  #writeData(out: FrameWriter, bytes: number, frameFlags = 0): void {
+  /** Writes one DATA frame with the next `bytes` of the body. */
+  #writeData(out: FrameWriter, bytes: number, frameFlags: number): void {
     out.writeFrameHeader(bytes, frameTypes.data, frameFlags, this.id);
     this.sendWindow -= bytes;
     this.#owner.sendWindow -= bytes;
-    this.unsentBytes -= bytes;
-    let released = bytes;
-    for (let left = bytes; left > 0;) {
-      const message = this.#message;
-      const prefix = this.#prefix;
-      // This frame takes [offset, end) of the prefix and the message together.
-      let offset = this.#messageOffset;
-      const end = Math.min(offset + left, message.length + prefix);
-      left -= end - offset;
-      // This is a fast path for the loop below it, which writes any part of the prefix.
-      const takesWholePrefix = offset === 0 && prefix > 0 && end >= prefix;
-      if (takesWholePrefix) {
-        out.writeByte(0);
-        out.writeUint32(message.length);
-        offset = prefix;
-      } else for (; offset < Math.min(end, prefix); offset++) out.writeByte(prefixByte(message, offset));
-      // If the frame ends inside the prefix, `offset` equals `end`, and this writes nothing.
-      out.writeBytes(message, offset - prefix, end - prefix);
-      this.#messageOffset = end;
-      if (end < message.length + prefix) break;
-      this.#advanceToNextMessage();
-      released += waitingMessageBytes;
-    }
-    this.#owner.addBuffered(-released);
+    const before = this.bufferedBytes;
+    this.#body.writeTo(out, bytes);
+    this.#owner.addBuffered(this.bufferedBytes - before);
   }
 
-  #advanceToNextMessage(): void {
-    this.#messageOffset = 0;
-    if (--this.unsentMessages === 0 || this.#backlog === undefined) {
-      this.#message = emptyBytes;
-      this.#backlog = undefined;
-    } else {
-      this.#prefix = this.#backlog.prefix;
-      this.#message = this.#backlog.take();
-    }
-  }
-}
-
-/** Returns one byte of gRPC's message prefix: the compressed flag (0), then the length. */
-function prefixByte(message: Uint8Array, offset: number): number {
-  return offset === 0 ? 0 : (message.length >>> (8 * (prefixBytes - 1 - offset))) & 0xff;
-}
-
-/** Consumed elements are removed from the arrays in batches of this size. */
-const consumedMax = 64;
-
-/** The messages that wait behind the first one of a stream. */
-class MessageQueue {
-  readonly #messages: Uint8Array[] = [];
-  readonly #prefixes: number[] = [];
-  #next = 0;
-
-  add(message: Uint8Array, prefix: number): void {
-    this.#messages.push(message);
-    this.#prefixes.push(prefix);
+  #onLastFrame(): void {
+    this.#phase = 'written';
+    this.#releaseStatus();
+    this.#owner.onResponseEnd(this);
   }
 
-  /** The prefix length of the message that `take` returns next. */
-  get prefix(): number {
-    return this.#prefixes[this.#next] as number;
-  }
-
-  /** Removes the oldest message. The queue must not be empty. */
-  take(): Uint8Array {
-    const message = this.#messages[this.#next] as Uint8Array;
-    // Lets the message be collected before the arrays are compacted.
-    this.#messages[this.#next] = emptyBytes;
-    if (++this.#next === consumedMax) {
-      this.#messages.splice(0, consumedMax);
-      this.#prefixes.splice(0, consumedMax);
-      this.#next = 0;
-    }
-    return message;
+  #releaseStatus(): void {
+    if (this.#status === undefined) return;
+    this.#owner.addBuffered(-this.#status.text.length);
+    this.#status = undefined;
   }
 }

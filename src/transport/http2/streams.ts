@@ -5,43 +5,18 @@
  * the stream is removed when both have, or when either resets it with RST_STREAM.
  *
  * A *window* is the number of DATA bytes that the receiver still allows. Each direction has one per stream and one for
- * the whole connection. This side *refills* its receive windows with WINDOW_UPDATE, and slows a client by not doing so:
- * - The connection's window is refilled as bytes arrive, unless too many are waiting to be processed.
- * - A stream's window is refilled as its handler consumes the bytes. A large request message is an *upload*, and gets
- *   no refill until memory is *reserved* for all of it (docs/internals/uploads.md). While any upload waits for that,
- *   the connection is *throttled*, which makes the windows of its streams smaller:
- *
- *                               starts with   is refilled to
- *       normally                128 KiB       128 KiB
- *       while throttled         1 KiB         16 KiB, the largest message that needs no reservation
- *       a waiting upload                      (no refill)
- *       a reserved upload                     the rest of its message if that is more, up to 1 MiB
+ * the whole connection. The send windows are kept here, and the others in `ReceiveWindows`.
  *
  * Frames that cause work but carry no request data are counted as *idle frames*, of which `FloodLimiter` allows few.
  * It also limits *rapid resets*: requests that the client cancels before their response has begun.
  */
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
-import {
-  connectionBacklogBytesMax,
-  connectionWindowBytes,
-  reservedStreamWindowBytes,
-  smallMessageBytesMax,
-  streamHeaderBytes,
-  streamWindowBytes,
-  throttledStreamWindowBytes,
-} from '../../base/limits.ts';
+import { streamHeaderBytes } from '../../base/limits.ts';
 import type { Account } from '../../base/shared-limit.ts';
 import type { ControlFrames } from './control-frames.ts';
 import type { FloodLimiter } from './flood-limiter.ts';
-import {
-  ConnectionError,
-  errorCodes,
-  flags,
-  int31Max,
-  protocolError,
-  settingIds,
-  windowBytesDefault,
-} from './protocol.ts';
+import { ConnectionError, errorCodes, flags, int31Max, protocolError, windowBytesDefault } from './protocol.ts';
+import { ReceiveWindows } from './receive-windows.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamOwner } from './stream.ts';
@@ -52,11 +27,21 @@ export interface ConnectionHost {
   onRequest(stream: Stream, headers: RequestHeaders): void;
   /** There is something to send. */
   requestSend(): void;
-  /** A response has ended before its request. The host must call `resetLingering` shortly afterwards. */
+  /**
+   * A stream *lingers*: its response has ended before its request. The request's end is usually on its way, and a reset
+   * is needed only otherwise. So the host must call `resetLingering` after it has read the input that has arrived.
+   */
   onLingering(): void;
   /** The last stream has ended. */
   onIdle(): void;
 }
+
+/**
+ * - `open`: new streams are accepted.
+ * - `draining`: a final GOAWAY has named the last stream. Open streams continue, and new ones are refused.
+ * - `ended`: nothing more is read, and only the queued control frames are still sent.
+ */
+type State = 'open' | 'draining' | 'ended';
 
 export class Streams implements StreamOwner {
   readonly #host: ConnectionHost;
@@ -67,8 +52,8 @@ export class Streams implements StreamOwner {
   readonly #floodLimiter: FloodLimiter;
   readonly #open = new AscendingMap<Stream>();
   readonly queue = new SendQueue();
-  /** The connection has stopped reading. Only its queue of control frames is still sent. */
-  ended = false;
+  readonly receiveWindows: ReceiveWindows;
+  #state: State = 'open';
   /** Streams whose response has ended while the client is still sending. */
   readonly #lingering: Stream[] = [];
   /** The highest id that the client has used, and the highest that the server has processed. */
@@ -76,17 +61,9 @@ export class Streams implements StreamOwner {
   lastProcessedId = 0;
   /** Highest id reset by the server. Frames on closed streams up to it may be in flight and are discarded (§5.1). */
   #highestResetId = 0;
-  /** Streams with higher ids are refused. It is `int31Max` until the final GOAWAY of a shutdown names the last one. */
-  acceptedIdMax = int31Max;
   /** The initial send window of a stream, and the send window of the connection. */
   #initialWindowSize = windowBytesDefault;
   sendWindow = windowBytesDefault;
-  #receiveWindow = connectionWindowBytes;
-  #isThrottled = false;
-  /** Received bytes that paused streams have not processed. */
-  unconsumedBytes = 0;
-  /** Bytes of complete requests that wait in the API's admission queue, because the member is busy. */
-  #backlogBytes = 0;
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;
 
@@ -96,10 +73,23 @@ export class Streams implements StreamOwner {
     this.#account = account;
     this.#control = control;
     this.#floodLimiter = floodLimiter;
+    this.receiveWindows = new ReceiveWindows(this, control, host);
   }
 
   get count(): number {
     return this.#open.size;
+  }
+
+  get isAccepting(): boolean {
+    return this.#state === 'open';
+  }
+
+  get ended(): boolean {
+    return this.#state === 'ended';
+  }
+
+  values(): Iterable<Stream> {
+    return this.#open.values();
   }
 
   // Frames from the client
@@ -128,9 +118,7 @@ export class Streams implements StreamOwner {
     const padding = padded ? 1 + (chunk[from] as number) : 0;
     if (padding > length) throw protocolError('padding is longer than its frame');
     // The connection's window counts the frame even if its stream is closed.
-    this.#receiveWindow -= length;
-    if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
-    this.#refillWindow();
+    this.receiveWindows.chargeConnection(length);
     const endStream = (frameFlags & flags.endStream) !== 0;
     const body = length - padding;
     if (body === 0 && !endStream) this.#floodLimiter.countIdleFrame();
@@ -138,17 +126,15 @@ export class Streams implements StreamOwner {
     if (stream === undefined) {
       this.#checkWasOpened(id);
       // DATA on a closed stream is an error, unless the client may have sent it before it saw the server's reset.
-      if (id > this.#highestResetId) this.#reject(id, errorCodes.streamClosed);
+      if (id > this.#highestResetId) this.#rejectFrame(id, errorCodes.streamClosed);
       else this.#floodLimiter.countIdleFrame();
       return;
     }
-    stream.receiveWindow -= length;
-    stream.unconsumedBytes += length;
-    this.unconsumedBytes += length;
+    this.receiveWindows.chargeStream(stream, length);
     if (stream.remainingBodyBytes !== undefined) stream.remainingBodyBytes -= body;
     const errorCode = validateData(stream, endStream);
     if (errorCode !== errorCodes.noError) {
-      this.#onStreamError(stream, errorCode);
+      this.#rejectFrame(stream.id, errorCode);
       return;
     }
     if (padding > 0) stream.consume(padding);
@@ -176,8 +162,8 @@ export class Streams implements StreamOwner {
     this.#checkWasOpened(id);
     const stream = this.#open.get(id);
     if (stream === undefined) return;
-    if (increment === 0) this.#onStreamError(stream, errorCodes.protocol);
-    else if (stream.sendWindow + increment > int31Max) this.#onStreamError(stream, errorCodes.flowControl);
+    if (increment === 0) this.#rejectFrame(stream.id, errorCodes.protocol);
+    else if (stream.sendWindow + increment > int31Max) this.#rejectFrame(stream.id, errorCodes.flowControl);
     else {
       stream.sendWindow += increment;
       this.enqueue(stream);
@@ -205,38 +191,24 @@ export class Streams implements StreamOwner {
     }
   }
 
-  /**
-   * Lowers the initial window of streams while uploads wait, or restores it. Otherwise each new stream could send a
-   * full window of a message for which there is no memory. Closing the connection's window instead would also stop the
-   * uploads that must finish first, and all other requests.
-   *
-   * SETTINGS is sent even if nothing changes. A stalled client gets no reservation until it sends something
-   * (`UploadAccount.suspend`), and one that is still running shows that by acknowledging this frame.
-   */
-  setThrottled(isThrottled: boolean): void {
-    if (this.ended) return;
-    this.#isThrottled = isThrottled;
-    const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
-    this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
-    this.#host.requestSend();
-    // The change also shrinks the windows of open streams (§6.9.2). Only arriving bytes trigger a refill, so a stream
-    // that is left without a window must be refilled now.
-    for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
-  }
+  // The end of the connection
 
   /** Refuses all later streams. The connection ends as soon as none is open. */
   stopAccepting(): void {
-    this.acceptedIdMax = this.lastProcessedId;
-    if (this.#open.size === 0) this.ended = true;
+    if (this.#state === 'open') this.#state = 'draining';
+    this.#endIfDrained();
   }
 
-  resetLingering(): void {
-    if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
+  /** The last response may still be in the writer, so the host must send once more. */
+  #endIfDrained(): void {
+    if (this.#state !== 'draining' || this.#open.size > 0) return;
+    this.#state = 'ended';
+    this.#host.requestSend();
   }
 
   /** Ends the connection and closes at most `countMax` streams. Returns whether any are left. */
   abort(countMax = Number.POSITIVE_INFINITY): boolean {
-    this.ended = true;
+    this.#state = 'ended';
     let left = countMax;
     for (const stream of this.#open.values()) {
       if (--left < 0) return true;
@@ -269,10 +241,7 @@ export class Streams implements StreamOwner {
   }
 
   consume(stream: Stream, bytes: number): void {
-    stream.unconsumedBytes -= bytes;
-    this.unconsumedBytes -= bytes;
-    this.#refillWindow();
-    this.#refillStreamWindow(stream);
+    this.receiveWindows.consume(stream, bytes);
   }
 
   onResponseEnd(stream: Stream): void {
@@ -280,46 +249,25 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /**
-   * A reset that the server initiates. Unlike `#reject`, it is not counted as an idle frame: counting may throw, and
-   * only `Connection.read` catches that.
-   */
+  // Resets
+
+  resetLingering(): void {
+    if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
+  }
+
+  /** Resets a stream for a reason of the server's own. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, 'aborted');
     this.#sendReset(stream.id, code);
   }
 
-  #onStreamError(stream: Stream, code: number): void {
-    this.#remove(stream, 'aborted');
-    this.#reject(stream.id, code);
-  }
-
-  #onRequest(headers: RequestHeaders, id: number, endStream: boolean): void {
-    this.#lastUsedId = id;
-    if (id > this.acceptedIdMax) {
-      this.#reject(id, errorCodes.refusedStream);
-      return;
-    }
-    this.lastProcessedId = id;
-    // Large headers count as several streams against the server-wide limit.
-    const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
-    if (headers.tooLarge) {
-      this.#reject(id, errorCodes.enhanceYourCalm);
-    } else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0)) {
-      this.#reject(id, errorCodes.protocol);
-    } else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight)) {
-      this.#reject(id, errorCodes.refusedStream);
-    } else {
-      const stream = new Stream(id, this, weight, this.#initialWindowSize);
-      stream.remainingBodyBytes = headers.contentLength;
-      this.#open.add(id, stream);
-      this.#host.onRequest(stream, headers);
-      if (endStream) this.#endRemote(stream);
-    }
-  }
-
-  /** Responds to a frame of the client with a reset. Throws a `ConnectionError` if the client causes too many. */
-  #reject(id: number, code: number): void {
+  /**
+   * Resets a stream, open or not, because of a frame from the client. Throws a `ConnectionError` if the client causes
+   * too many resets, so it may be called only within `Connection.read`, which catches that.
+   */
+  #rejectFrame(id: number, code: number): void {
+    const stream = this.#open.get(id);
+    if (stream !== undefined) this.#remove(stream, 'aborted');
     this.#floodLimiter.countIdleFrame();
     this.#sendReset(id, code);
   }
@@ -330,11 +278,37 @@ export class Streams implements StreamOwner {
     this.#host.requestSend();
   }
 
+  // Opening and removing streams
+
+  #onRequest(headers: RequestHeaders, id: number, endStream: boolean): void {
+    this.#lastUsedId = id;
+    if (!this.isAccepting) {
+      this.#rejectFrame(id, errorCodes.refusedStream);
+      return;
+    }
+    this.lastProcessedId = id;
+    // Large headers count as several streams against the server-wide limit.
+    const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
+    if (headers.tooLarge) {
+      this.#rejectFrame(id, errorCodes.enhanceYourCalm);
+    } else if (!headers.isValidRequest || (endStream && (headers.contentLength ?? 0) > 0)) {
+      this.#rejectFrame(id, errorCodes.protocol);
+    } else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight)) {
+      this.#rejectFrame(id, errorCodes.refusedStream);
+    } else {
+      const stream = new Stream(id, this, weight, this.#initialWindowSize);
+      stream.remainingBodyBytes = headers.contentLength;
+      this.#open.add(id, stream);
+      this.#host.onRequest(stream, headers);
+      if (endStream) this.#endRemote(stream);
+    }
+  }
+
   #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
     if (stream.remoteEnded) {
-      this.#onStreamError(stream, errorCodes.streamClosed);
+      this.#rejectFrame(stream.id, errorCodes.streamClosed);
     } else if (!areTrailers(headers, endStream) || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0) {
-      this.#onStreamError(stream, errorCodes.protocol);
+      this.#rejectFrame(stream.id, errorCodes.protocol);
     } else {
       this.#endRemote(stream);
     }
@@ -354,71 +328,16 @@ export class Streams implements StreamOwner {
   #remove(stream: Stream, outcome: 'completed' | 'aborted'): void {
     if (!this.#open.delete(stream.id)) return;
     this.#account.release(stream.weight);
-    this.unconsumedBytes -= stream.unconsumedBytes;
-    this.#refillWindow();
+    this.receiveWindows.onStreamRemoved(stream);
     stream.drop();
     if (outcome === 'aborted' && stream.queued) this.queue.onStreamClosed();
     if (outcome === 'aborted') stream.handler?.onAbort();
-    if (this.#open.size === 0) this.#onIdle();
-  }
-
-  /** After the final GOAWAY, the connection ends with its last stream, whose response may still be in the writer. */
-  #onIdle(): void {
-    this.#host.onIdle();
-    if (this.ended || this.acceptedIdMax === int31Max) return;
-    this.ended = true;
-    this.#host.requestSend();
-  }
-
-  // Receive windows
-
-  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
-  addBacklog(bytes: number): void {
-    if (this.ended) return;
-    this.#backlogBytes += bytes;
-    this.#refillWindow();
-  }
-
-  /**
-   * Refills the connection's window when half of it is used. This does not wait for handlers to consume the bytes, or
-   * one paused stream would stall all others. It stops only when very many bytes are unprocessed. An incomplete message
-   * needs the window to finish, so handlers report its bytes as consumed at once, and they do not count here.
-   */
-  #refillWindow(): void {
-    if (this.#receiveWindow > connectionWindowBytes / 2) return;
-    if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
-    this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
-    this.#host.requestSend();
-    this.#receiveWindow = connectionWindowBytes;
-  }
-
-  /**
-   * The window of a stream once the client has processed all frames queued so far. It may be negative. Throttling does
-   * not lower `receiveWindow`, the limit that is enforced, because the client may send before it sees the SETTINGS.
-   * For a new stream of a throttled connection, for example, 1 KiB is announced and 128 KiB are enforced.
-   */
-  #announcedWindow(stream: Stream): number {
-    return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
-  }
-
-  /** Refills the window when half of it has been consumed, unless the stream's upload has to wait. */
-  #refillStreamWindow(stream: Stream): void {
-    const { upload } = stream;
-    if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
-    const ordinaryBytes = this.#isThrottled ? smallMessageBytesMax : streamWindowBytes;
-    // An upload with a reservation gets a larger window, to need fewer round trips.
-    const reservedBytes = Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes);
-    const fullBytes = Math.max(ordinaryBytes, reservedBytes);
-    // What the client may still send, plus what the handler has yet to consume, must not exceed `fullBytes`.
-    const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
-    if (increment < fullBytes / 2) return;
-    this.#control.queueWindowUpdate(stream.id, increment);
-    this.#host.requestSend();
-    stream.receiveWindow += increment;
+    if (this.#open.size === 0) this.#host.onIdle();
+    this.#endIfDrained();
   }
 }
 
-/** Trailers end the stream, and lack the pseudo-header fields, such as `:path`, that a `wellFormed` request has. */
+/** Trailers end the stream, and lack the pseudo-header fields, such as `:path`, that a request has. */
 function areTrailers(headers: RequestHeaders, endStream: boolean): boolean {
   return endStream && !headers.hasPseudoFields;
 }

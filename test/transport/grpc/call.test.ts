@@ -52,13 +52,13 @@ test('a stream reset at any point of an RPC causes no error and leaks nothing', 
 });
 
 test.each([true, false])('trySend respects the send budget (accepted: %s)', (accepts) => {
-  const [tryReserve, trySend] = [vi.fn(() => accepts), vi.fn(() => true)];
+  const [tryReserveResponse, trySend] = [vi.fn(() => accepts), vi.fn(() => true)];
   const connection = {
-    tryReserve,
+    tryReserveResponse,
     options: { errors: transportErrors(() => {}) },
     encodeStatusMessage: () => '',
   } as unknown as CallConnection;
   const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHeaders, connection);
   expect([call.trySend(new DataView(new ArrayBuffer(9)), 9), call.hasEnded]).toEqual([accepts, !accepts]);
-  expect([tryReserve.mock.calls, trySend.mock.calls.length]).toEqual([[[9, 1]], accepts ? 1 : 0]);
+  expect([tryReserveResponse.mock.calls, trySend.mock.calls.length]).toEqual([[[9, 1]], accepts ? 1 : 0]);
 });

@@ -37,7 +37,7 @@ async function arrivesIntact(first: number, lag: number): Promise<boolean> {
   const receiver = {
     peer: `caller ${first}`,
     hasEnded: false,
-    connection: { options: { scheduler: new Scheduler() }, tryReserve: () => true },
+    connection: { options: { scheduler: new Scheduler() }, tryReserveResponse: () => true },
   };
   await sendLargeResponse(response, receiver as unknown as ResponseTarget, stream as unknown as Stream, false);
   await nextTurn();

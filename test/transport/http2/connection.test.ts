@@ -301,9 +301,9 @@ describe('the connection window', () => {
 
   test('is not refilled while too many bytes wait for admission', () => {
     const { client, upload } = uploader(true);
-    client.connection.streams.addBacklog(connectionBacklogBytesMax);
+    client.connection.streams.receiveWindows.addBacklog(connectionBacklogBytesMax);
     expect(upload(300)).toBe(256);
-    client.connection.streams.addBacklog(-1);
+    client.connection.streams.receiveWindows.addBacklog(-1);
     expect(upload(300)).toBe(300);
   });
 });
@@ -570,7 +570,7 @@ describe('flow control', () => {
 
   test('exceeding the connection window is a connection error', () => {
     const client = Http2Client.connect();
-    client.connection.streams.addBacklog(connectionBacklogBytesMax);
+    client.connection.streams.receiveWindows.addBacklog(connectionBacklogBytesMax);
     for (let id = 1; !client.connection.ended; id += 2) {
       expect(id).toBeLessThan(40);
       client.send(headers(id));

@@ -214,7 +214,7 @@ describe('request headers', () => {
 
   test('exposes the gRPC fields, and all regular fields by name', () => {
     const it = parseHeaders([...requestFields, ['grpc-timeout', '5S'], ['token', 'x'], ['token', 'y']]);
-    expect([it.method, it.path, it.contentType, it.grpcTimeout, it.grpcEncoding, it.wellFormed]).toEqual([
+    expect([it.method, it.path, it.contentType, it.grpcTimeout, it.grpcEncoding, it.isValidRequest]).toEqual([
       'POST',
       '/a/b',
       'application/grpc',
@@ -251,12 +251,12 @@ describe('request headers', () => {
     ['a length that is no number', [...requestFields, ['content-length', '1x']]],
     ['two lengths', [...requestFields, ['content-length', '1'], ['content-length', '1']]],
   ])('%s: malformed', (_name, fields) => {
-    expect(parseHeaders(fields).wellFormed).toBe(false);
+    expect(parseHeaders(fields).isValidRequest).toBe(false);
   });
 
   test('space around a value is stripped, and counted in the table', () => {
     const it = parseHeaders([...requestFields, ['a', ' \tb c '], ['d', ' ']]);
-    expect([it.wellFormed, it.get('a'), it.get('d')]).toEqual([true, 'b c', '']);
+    expect([it.isValidRequest, it.get('a'), it.get('d')]).toEqual([true, 'b c', '']);
     expect(it.listBytes - parseHeaders(requestFields).listBytes).toBe('a \tb c d '.length + 2 * 32);
   });
 

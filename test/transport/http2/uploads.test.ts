@@ -39,17 +39,17 @@ class Link {
     const { streams } = this.server.connection;
     const uploads = budget.account();
     this.#uploads = uploads;
-    uploads.onThrottle((isThrottled) => streams.setThrottled(isThrottled));
+    uploads.enableThrottle(streams.receiveWindows);
     const connection = {
       options: {
         receiveBytesMax: 4 * mib,
         errors: transportErrors((error: unknown) => expect.unreachable(String(error))),
       },
       uploads,
-      tryReserve: () => true,
-      addBacklog: (bytes: number) => streams.addBacklog(bytes),
+      tryReserveResponse: () => true,
+      addBacklog: (bytes: number) => streams.receiveWindows.addBacklog(bytes),
       encodeStatusMessage: (message: string) => message,
-      runAfterChunk: (call: Call) => this.#ready.push(call),
+      runAfterChunk: (request: { run(): void }) => this.#ready.push(request),
     } as unknown as CallConnection;
     this.server.onCall = ({ stream, requestHeaders }) => {
       const call = new Call(stream, requestHeaders, connection);
