@@ -10,7 +10,7 @@ import { initialLog, initialMembership } from '../../src/core/raft/confchange/bo
 import type { Entry, MemberId } from '../../src/core/raft/entry.ts';
 import type { AppliedCommand } from '../../src/core/store/commands/outcome.ts';
 import { type Hello, localPeerInfo } from '../../src/transport/peer/handshake/hello.ts';
-import { checkDialer, isFatal } from '../../src/transport/peer/handshake/validate.ts';
+import { checkDialer, isFinalReason } from '../../src/transport/peer/handshake/validate.ts';
 import { Clients } from './clients/clients.ts';
 import { FencedResource } from './clients/fenced-resource.ts';
 import type { LockWait } from './clients/lock-wait.ts';
@@ -261,7 +261,7 @@ export class Simulation {
       },
       connectedBoot: () => undefined,
     });
-    if (rejection !== undefined && isFatal(rejection.reason, number)) this.#stopRejected(acceptor, member, boot);
+    if (rejection !== undefined && isFinalReason(rejection.reason, number)) this.#stopRejected(acceptor, member, boot);
     return rejection !== undefined;
   }
 

@@ -180,7 +180,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.http2.streams.receiveWindows.addBacklog(bytes);
   }
 
-  /** A response has ended before its request. If the input that has arrived ends the request, no reset is needed. */
+  /** Called during `send`. The reset waits until that has passed the response's last frames to the socket. */
   onLingering(): void {
     setImmediate(() => this.http2.streams.resetLingering());
   }

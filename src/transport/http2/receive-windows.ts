@@ -1,6 +1,6 @@
 /**
  * Controls how many DATA bytes a client may send (RFC 9113 §5.2). Each frame is charged to the *window* of its stream
- * and to that of the connection. The server *refills* a window with WINDOW_UPDATE, and slows the client by not doing so.
+ * and to that of the connection. The server *refills* a window with WINDOW_UPDATE, or slows the client by waiting.
  *
  * A large request message is an *upload*, and needs a reservation of memory (docs/internals/uploads.md). While any
  * upload waits for one, the connection is *throttled*. The window of a stream depends on both:
@@ -30,9 +30,14 @@ interface OpenStreams {
   values(): Iterable<Stream>;
 }
 
-/** The window with which a stream starts, and to which it is refilled. */
-const normalSizes = { initialBytes: streamWindowBytes, fullBytes: streamWindowBytes };
-const throttledSizes = { initialBytes: throttledStreamWindowBytes, fullBytes: smallMessageBytesMax };
+/** The window with which a stream starts, and that to which it is refilled. */
+interface WindowSizes {
+  readonly initialBytes: number;
+  readonly fullBytes: number;
+}
+
+const normalSizes: WindowSizes = { initialBytes: streamWindowBytes, fullBytes: streamWindowBytes };
+const throttledSizes: WindowSizes = { initialBytes: throttledStreamWindowBytes, fullBytes: smallMessageBytesMax };
 
 export class ReceiveWindows implements Http2Control {
   readonly #streams: OpenStreams;

@@ -28,8 +28,8 @@ export interface ConnectionHost {
   /** There is something to send. */
   requestSend(): void;
   /**
-   * A stream *lingers*: its response has ended before its request. The request's end is usually on its way, and a reset
-   * is needed only otherwise. So the host must call `resetLingering` after it has read the input that has arrived.
+   * A stream *lingers*: its response has ended before its request. The host must call `resetLingering` shortly
+   * afterwards, which stops the client from sending (§8.1), unless the request has ended by then.
    */
   onLingering(): void;
   /** The last stream has ended. */

@@ -19,7 +19,7 @@ import type { Channel } from './channel.ts';
 import { connectToPeer, type DialOptions, handshakeTimedOut } from './connect.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import { type Hello, type Purpose, readHello, writeHello } from './handshake/hello.ts';
-import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
+import { newRejection, type Rejection, type RejectionEvent, readRejection } from './handshake/rejection.ts';
 import { checkProof, isAuthenticRejection, type PeerSecrets, writeSecrets } from './handshake/secrets.ts';
 import { type BootVerdict, checkAcceptor, type HandshakeContext, hex } from './handshake/validate.ts';
 
@@ -44,14 +44,14 @@ export interface PeerContext extends DialOptions {
 }
 
 /**
- * A rejection at one of a member's URLs. `by` is the rejecting side. Some rejections, such as "you were removed", stop
+ * A rejection at one of a member's URLs. `who` is the rejected side. Some rejections, such as "you were removed", stop
  * this member, so an impostor must not be able to send them. They count only if `isAuthenticated`: they provably came
  * from the dialed member. A rejection after the handshake never is, but the next handshake repeats it if its cause
  * persists.
  */
 export interface DialRejection {
   readonly url: string;
-  readonly by: 'peer' | 'us';
+  readonly who: RejectionEvent['who'];
   readonly isAuthenticated: boolean;
   readonly rejection: Rejection;
 }
@@ -168,34 +168,42 @@ async function completeHandshake(
   localHello: Hello,
 ): Promise<DialResult> {
   const secrets = context.secrets();
-  const rejected = (by: DialRejection['by'], rejection: Rejection): DialResult => {
+  const rejected = (who: DialRejection['who'], rejection: Rejection): DialResult => {
     // With a cluster file, only members have certificates that pass the TLS handshake.
     const hasCertificate = context.local.hasClusterFile === true && url.startsWith('https:');
-    const isAuthenticated = by === 'peer' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
-    return { type: 'rejected', by, isAuthenticated, url, rejection };
+    const isAuthenticated = who === 'us' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
+    return { type: 'rejected', who, isAuthenticated, url, rejection };
   };
   const frame = await channel.read();
   if (frame === undefined) return { type: 'failed', reason: channel.closeReason ?? 'closed' };
   if (frame.type === 'refusal') {
     const rejection = readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason');
-    return rejected('peer', rejection);
+    return rejected('us', rejection);
   }
-  if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
+  if (frame.type !== 'hello') return rejected('them', newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);
-  if ('reason' in remoteHello) return rejected('us', remoteHello);
+  if ('reason' in remoteHello) return rejected('them', remoteHello);
   const invalid = checkAcceptor(remoteHello, localHello, context.local);
-  if (invalid !== undefined) return rejected('us', invalid);
+  if (invalid !== undefined) return rejected('them', invalid);
   if (localHello.purpose !== 'ask') {
     assert(secrets !== undefined, 'S9: only a boot query may be sent without a secret');
     const authFailure = checkProof(localHello, remoteHello, secrets);
-    if (authFailure !== undefined) return rejected('us', authFailure);
+    if (authFailure !== undefined) return rejected('them', authFailure);
     await events.onAuthenticated?.();
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
     const recordFailure = await recordBoot(context, remoteHello);
-    if (recordFailure !== undefined) return rejected('us', recordFailure);
+    if (recordFailure !== undefined) return rejected('them', recordFailure);
   }
   if (channel.closeReason !== undefined) return { type: 'failed', reason: channel.closeReason };
   return { type: 'open', channel, url, remoteHello };
+}
+
+/**
+ * Whether a rejection counts as authenticated without a proof of its sender's secret. With a cluster file, the TLS
+ * certificate suffices. And a member that knows only its own secret trusts any responder (`isAuthenticRejection`).
+ */
+export function trustsUnprovenRejection({ local, secrets }: PeerContext): boolean {
+  return local.hasClusterFile === true || secrets()?.known.size === 1;
 }
 
 /**

@@ -10,13 +10,12 @@
  * message would leave a forwarded write without a response, and a broken connection makes a follower suspect its
  * leader. So the link *moves* before that to a new connection, the *successor*:
  *
- *     step                                                 `#channel`  messages
- *     1. The successor is dialed.                          the old     are sent as usual
- *     2. It authenticates, and the old one is emptied.     the old     are held back (`#isHoldingBack`)
- *     3. Its handshake ends, and the peer closes the old.  the new     are sent again
+ * 1. It dials the successor, and keeps sending on the old connection.
+ * 2. When the peer has authenticated itself there, it empties the outbox into the old connection, and holds back newer
+ *    messages.
+ * 3. When the handshake ends, sending resumes on the successor, and the peer closes the old connection.
  *
- * If the successor fails, the link returns to step 1. If the old connection closes before step 3, `#channel` is
- * undefined until then.
+ * If the successor fails, the link returns to step 1.
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
@@ -36,7 +35,17 @@ const drainsPerIterationMax = 2;
 /** For scheduling a microtask, which costs less than `process.nextTick`. */
 const resolved = Promise.resolve();
 
-type Connection = Extract<DialResult, { type: 'open' }>;
+type Dialed = Extract<DialResult, { type: 'open' }>;
+
+interface Connection {
+  readonly channel: Channel;
+  /** The member's handshake frame, with its release. */
+  readonly remoteHello: Hello;
+  /** Resolves when it has closed, and the link has handled that. */
+  readonly closed: Promise<void>;
+  /** Resolves when either side stops trusting the other's certificate. */
+  readonly mustMove: Promise<unknown>;
+}
 
 /** Totals since the link was created. */
 export interface LinkCounters {
@@ -68,9 +77,10 @@ export class Link {
   readonly #outbox = new Outbox();
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
-  #channel: Channel | undefined;
+  /** Where messages are sent; undefined while the link is down. */
+  #connection: Connection | undefined;
   #isFlushPending = false;
-  /** Step 2 of a move. The outbox was emptied when it began, so none of the messages in it is partly sent. */
+  /** True during step 2 of a move; see `#tryMove`. */
   #isHoldingBack = false;
   /** Drain events in this event loop iteration. */
   #drains = 0;
@@ -80,11 +90,10 @@ export class Link {
   #earlierBytes = 0;
   #droppedMessages = 0;
   #rejection: string | undefined;
-  /** The member's handshake frame, with its release; undefined without a connection. */
-  #remoteHello: Hello | undefined;
   #connectedAtMs = 0;
-  /** Aborts the backoff, or an attempt to dial that has no connection yet. */
-  #retryAbort: AbortController | undefined;
+  /** Aborts an attempt to dial, until its socket has connected. */
+  #connectAbort: AbortController | undefined;
+  #backoffAbort: AbortController | undefined;
 
   /** Starts to dial at once. */
   constructor(peer: PeerEndpoints, context: PeerContext, events: LinkEvents) {
@@ -96,17 +105,17 @@ export class Link {
 
   /** How long the member has been connected; 0 without a connection. */
   get upMs(): number {
-    return this.#channel === undefined ? 0 : performance.now() - this.#connectedAtMs;
+    return this.#connection === undefined ? 0 : performance.now() - this.#connectedAtMs;
   }
 
   get remoteHello(): Hello | undefined {
-    return this.#remoteHello;
+    return this.#connection?.remoteHello;
   }
 
   get counters(): LinkCounters {
     return {
-      up: this.#channel !== undefined,
-      sentBytes: this.#earlierBytes + (this.#channel?.sentBytes ?? 0),
+      up: this.#connection !== undefined,
+      sentBytes: this.#earlierBytes + (this.#connection?.channel.sentBytes ?? 0),
       queuedBytes: this.#outbox.bytes,
       droppedMessages: this.#droppedMessages,
       reconnects: Math.max(0, this.#connectionCount - 1),
@@ -117,18 +126,19 @@ export class Link {
   /** Queues a message. A microtask sends it together with the others from the same turn. */
   send(message: PeerMessage): void {
     if (this.#stop.signal.aborted) return;
-    if (this.#remoteHello === undefined) {
+    const connection = this.#connection;
+    if (connection === undefined) {
       // Health reports measure the round-trip time, which one that has waited for the connection would distort.
       if (message.type === 'health') return;
-    } else if (this.#remoteHello.newestFormat < this.#context.local.dataFormat) {
+    } else if (connection.remoteHello.newestFormat < this.#context.local.dataFormat) {
       // Our data format has risen beyond what the member's release can read. The next handshake reports that.
-      return void this.#channel?.destroy('the member no longer reads our data');
+      return void connection.channel.destroy('the member no longer reads our data');
     }
-    if (!this.#outbox.push(message, this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax)) {
+    if (!this.#outbox.push(message, connection === undefined ? peerConnectingBytesMax : peerQueueBytesMax)) {
       this.#droppedMessages++;
       return;
     }
-    if (this.#isFlushPending || this.#channel === undefined) return;
+    if (this.#isFlushPending || connection === undefined) return;
     this.#isFlushPending = true;
     void resolved.then(this.#flushQueued);
   }
@@ -144,18 +154,19 @@ export class Link {
    */
   retryNow(): void {
     this.#failures = 0;
-    this.#retryAbort?.abort();
+    this.#connectAbort?.abort();
+    this.#backoffAbort?.abort();
   }
 
   /** Flushes queued messages for at most `closeMs`, then closes permanently. */
   async close(): Promise<void> {
-    const channel = this.#channel;
+    const channel = this.#connection?.channel;
     if (channel !== undefined) {
       channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
       channel.close('stopped', this.#context.timings.closeMs);
     }
     this.#stop.abort();
-    this.#retryAbort?.abort();
+    this.#backoffAbort?.abort();
     await this.#running;
   }
 
@@ -172,7 +183,7 @@ export class Link {
   }
 
   #flush(): void {
-    const channel = this.#channel;
+    const channel = this.#connection?.channel;
     if (channel === undefined || this.#isHoldingBack) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
@@ -180,27 +191,27 @@ export class Link {
     if (frames.length > 0) channel.send(frames);
   }
 
-  /** The link's main loop: dial, send until the connection and any successors have ended, wait, and dial again. */
+  /** The link's main loop: dial, send until the connection and any successors have closed, wait, and dial again. */
   async #run(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      const result = await this.#dial(signal);
+      const result = await this.#dial();
       this.#rejection = result.type === 'rejected' ? result.rejection.text : undefined;
-      let connection = result.type === 'open' ? result : undefined;
-      while (connection !== undefined) connection = await this.#runConnection(connection);
+      if (result.type === 'open') this.#adopt(result);
+      while (this.#connection !== undefined) await this.#waitUntilClosedOrMoved(this.#connection);
       this.#droppedMessages += this.#outbox.clear();
       if (!signal.aborted) await this.#backoff();
     }
   }
 
-  async #dial(signal: AbortSignal, events: Pick<DialEvents, 'onAuthenticated'> = {}): Promise<DialResult> {
+  async #dial(events: Pick<DialEvents, 'onAuthenticated'> = {}): Promise<DialResult> {
     const attempt = new AbortController();
-    const removeListener = onAbort(signal, () => attempt.abort());
-    this.#retryAbort = attempt;
+    const removeListener = onAbort(this.#stop.signal, () => attempt.abort());
+    this.#connectAbort = attempt;
     const result = await dial(this.#context, this.peer, 'messages', attempt.signal, {
       ...events,
       onConnected: () => {
-        this.#retryAbort = undefined;
+        this.#connectAbort = undefined;
       },
       onRejected: this.#events.onRejected,
     });
@@ -208,80 +219,86 @@ export class Link {
     return result;
   }
 
-  /** Sends on the connection until it is closed, or returns the one that has replaced it. */
-  async #runConnection({ channel, url, remoteHello }: Connection): Promise<Connection | undefined> {
-    if (this.#stop.signal.aborted) return void channel.destroy('stopped');
-    // In a move, the link stays up. `#onClosed` will ignore the replaced connection, so its bytes are counted here.
-    const replaced = this.#channel;
-    if (replaced === undefined) this.#connectedAtMs = performance.now();
-    else this.#earlierBytes += replaced.sentBytes;
+  /** Starts to send on a new connection. In a move it replaces the old one, and the link stays up. */
+  #adopt({ channel, url, remoteHello }: Dialed): void {
+    if (this.#stop.signal.aborted) {
+      channel.destroy('stopped');
+      return;
+    }
+    if (this.#connection === undefined) this.#connectedAtMs = performance.now();
+    else this.#retire(this.#connection.channel);
+    const redial = Promise.withResolvers<void>();
+    const closed = channel.closed.then(() => this.#onClosed(channel));
+    this.#connection = { channel, remoteHello, closed, mustMove: Promise.race([channel.distrusted, redial.promise]) };
     this.#connectionCount++;
-    this.#channel = channel;
-    this.#remoteHello = remoteHello;
-    this.#isHoldingBack = false;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
     channel.onRoundTrip = this.#events.onRoundTrip;
     channel.onDrain = () => this.#onDrain();
-    const redial = Promise.withResolvers<void>();
     // On this connection the acceptor sends only pings, a request to move, or a final rejection.
     channel.consume((frame) => {
       if (frame.type === 'redial') return redial.resolve();
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
-      if (rejection !== undefined) this.#events.onRejected({ url, by: 'peer', isAuthenticated: false, rejection });
+      if (rejection !== undefined) this.#events.onRejected({ url, who: 'us', isAuthenticated: false, rejection });
       channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#events.onOpen();
     this.#flush();
-    // Wait until the connection closes, or either side stops trusting the other's certificate, which starts a move.
-    const closed = channel.closed.then(() => this.#onClosed(channel));
-    await Promise.race([closed, channel.distrusted, redial.promise]);
-    const successor = await this.#moveUnlessClosed(channel);
-    if (successor === undefined) await closed;
-    // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the acceptor
-    // would report the link as lost. So this only makes sure that it does not outlast its successor.
-    else void successor.channel.closed.then(() => channel.destroy('replaced by a newer connection'));
-    return successor;
   }
 
-  /**
-   * Dials a successor for as long as `channel` is open, and returns undefined once it is closed. An attempt that is
-   * under way then is completed, and may still return a successor.
-   */
-  async #moveUnlessClosed(channel: Channel): Promise<Connection | undefined> {
-    // When the handshake completes, the acceptor discards what it has not read from the old connection. So just before
-    // that, send all queued messages there, hold back new ones, and wait until all have been read.
-    const onAuthenticated = (): Promise<void> => {
-      if (channel.closeReason === undefined) channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
-      this.#isHoldingBack = true;
-      return channel.delivered();
-    };
-    while (channel.closeReason === undefined) {
-      const result = await this.#dial(this.#stop.signal, { onAuthenticated });
-      if (result.type === 'open') return result;
-      this.#isHoldingBack = false;
-      this.#flush();
-      if (channel.closeReason === undefined) await this.#backoff();
-    }
-    return undefined;
+  /** Stops using the current connection, which has closed or is replaced. */
+  #retire(channel: Channel): void {
+    this.#earlierBytes += channel.sentBytes;
+    this.#connection = undefined;
   }
 
   #onClosed(channel: Channel): void {
-    if (this.#channel !== channel) return;
-    this.#channel = undefined;
-    this.#remoteHello = undefined;
+    if (this.#connection?.channel !== channel) return;
+    this.#retire(channel);
     // The first queued message may be partly sent, and the next connection could not complete it. Those that a move has
-    // held back are whole, and are kept.
+    // held back are whole, and are kept for the successor.
     if (!this.#isHoldingBack) this.#droppedMessages += this.#outbox.clear();
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight
     // loop.
     if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;
-    this.#earlierBytes += channel.sentBytes;
+  }
+
+  async #waitUntilClosedOrMoved({ channel, closed, mustMove }: Connection): Promise<void> {
+    await Promise.race([closed, mustMove]);
+    // If it is still open, it must move.
+    while (channel.closeReason === undefined) {
+      if (await this.#tryMove(channel)) return;
+      if (channel.closeReason === undefined) await this.#backoff();
+    }
+    await closed;
+  }
+
+  /** Dials a successor once, and returns whether it has opened. The attempt continues even if `old` closes. */
+  async #tryMove(old: Channel): Promise<boolean> {
+    const result = await this.#dial({
+      // When the handshake completes, the acceptor discards what it has not read from the old connection. So just
+      // before that, send all queued messages there, hold back new ones, and wait until all have been read.
+      onAuthenticated: () => {
+        if (old.closeReason === undefined) old.send(this.#outbox.take(Number.POSITIVE_INFINITY));
+        this.#isHoldingBack = true;
+        return old.delivered();
+      },
+    });
+    this.#isHoldingBack = false;
+    if (result.type !== 'open') {
+      this.#flush();
+      return false;
+    }
+    this.#adopt(result);
+    // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the acceptor
+    // would report the link as lost. So this only makes sure that it does not outlast its successor.
+    void result.channel.closed.then(() => old.destroy('replaced by a newer connection'));
+    return true;
   }
 
   /** The delay is reduced by a random share of up to half, so that members do not all dial at the same time. */
   #backoff(): Promise<void> {
     const delayMs = backoffMs(this.#context.timings, this.#failures++) * (0.5 + Math.random() / 2);
-    this.#retryAbort = new AbortController();
-    return sleep(delayMs, this.#retryAbort.signal);
+    this.#backoffAbort = new AbortController();
+    return sleep(delayMs, this.#backoffAbort.signal);
   }
 }

@@ -1,17 +1,12 @@
 /**
- * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the
+ * The peer transport, the counterpart of etcd's rafthttp. It has the `PeerList`, an outgoing `Link` to each peer, the
  * `Acceptor` for incoming connections, and snapshot streams. Call `listen`, then `decideFirstStart` if the data
  * directory is empty, then `start`, and finally `close`.
  * Invariants: S6 (wrong data directories are rejected).
  *
  * Members remember each other's boots. One that returns with an emptied directory, or an old copy of it, could
- * contradict its earlier votes. So its peers reject its handshake, and it must exit, as a removed member must. Such a
- * rejection is *fatal*. Until `start`, this member's boot is 0, and it exchanges only boot queries (`boot-query.ts`).
- *
- * A peer is *listed* if it is in this member's member list. That list may be behind: if ours has version 4, a member
- * that was added in version 5 is missing, and may be the leader from which we must catch up. So a member that connects
- * with a newer list becomes an *unlisted* peer, and is dialed at the URL that it advertises. Once our list has reached
- * version 5, that member is either listed or dropped.
+ * contradict its earlier votes. So its peers reject its handshake, and it must exit, as a removed member must. Until
+ * `start`, this member has no boot, and exchanges only boot queries (`boot-query.ts`).
  */
 
 import { setMaxListeners } from 'node:events';
@@ -25,25 +20,21 @@ import type { MemberId } from '../../core/raft/entry.ts';
 import type { SnapshotHeader } from '../../core/raft/message.ts';
 import type { RecordOrPack } from '../../core/store/backend.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
-import {
-  Acceptor,
-  type AcceptorEvents,
-  type AcceptorOptions,
-  type IncomingCounters,
-  type MessageEvents,
-} from './acceptor.ts';
-import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
+import { Acceptor, type AcceptorOptions, type AcceptorOwner } from './acceptor.ts';
+import type { PeerAddress } from './address.ts';
 import { queryUntilDecided, type StartDecision } from './boot-query.ts';
-import { type DialRejection, dial, type KnownBoots, type PeerContext } from './dial.ts';
+import { type DialRejection, dial, type KnownBoots, type PeerContext, trustsUnprovenRejection } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
-import { type Hello, localPeerInfo } from './handshake/hello.ts';
+import { bootQuery, type Hello, localPeerInfo } from './handshake/hello.ts';
 import type { RejectionEvent } from './handshake/rejection.ts';
 import type { PeerSecrets } from './handshake/secrets.ts';
 import type { Schemes } from './handshake/tls-negotiator.ts';
-import { type HandshakeContext, hex, isFatal } from './handshake/validate.ts';
+import { type HandshakeContext, hex, isFinalReason } from './handshake/validate.ts';
 import { inquire } from './inquiry.ts';
 import { Link, type LinkCounters } from './link.ts';
 import { LogThrottle } from './log-throttle.ts';
+import { PeerList } from './peer-list.ts';
+import type { IncomingCounters, MessageEvents } from './raft-receiver.ts';
 import { type SnapshotSendResult, sendSnapshot } from './snapshot-stream.ts';
 import { fetchPeerStatus } from './status.ts';
 import { defaultTimings, type PeerTimings } from './timings.ts';
@@ -65,7 +56,7 @@ export interface PeersOptions extends AcceptorOptions {
   /** Version of the newest member list known to be committed; 1 by default. */
   readonly membershipVersion?: () => number;
   /** Maps a new member list to the addresses to dial. */
-  readonly getAddresses?: (members: readonly MemberDescriptor[], membershipVersion: number) => readonly PeerAddress[];
+  readonly getAddresses: (members: readonly MemberDescriptor[], membershipVersion: number) => readonly PeerAddress[];
   readonly formerClusters?: HandshakeContext['formerClusters'];
   readonly knownBoots: KnownBoots;
   /** The secrets with which members authenticate each other. They must be available from `start` on. */
@@ -91,9 +82,6 @@ export interface PeerCounters {
   readonly incoming: IncomingCounters;
 }
 
-/** Each unlisted peer gets a link on its own claim to be a member, so their number is limited. */
-const unlistedPeersMax = 16;
-
 export class Peers implements PeersPort {
   /** Called when another member reports corrupt files on its disk. */
   onDiskDamage: (member: MemberId) => void = () => undefined;
@@ -110,12 +98,8 @@ export class Peers implements PeersPort {
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
   readonly #resolver: Resolver;
-  /** The URLs of every peer, whether it is in `#listed` or in `#unlisted`. From `start` on, each has a link. */
-  #endpoints = new Map<MemberId, PeerEndpoints>();
-  /** As given to `setPeers`. */
-  #listed: readonly PeerAddress[] = [];
-  /** Each has the version of the member list with which it connected. */
-  readonly #unlisted = new Map<MemberId, PeerAddress & { readonly membershipVersion: number }>();
+  /** From `start` on, each has a link. */
+  readonly #peers: PeerList;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -129,15 +113,16 @@ export class Peers implements PeersPort {
         if (this.#logThrottle.tryAcquire(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
       },
     };
+    this.#peers = new PeerList(this.#resolver);
     this.#context = {
       local: this.#createHandshakeContext(),
       knownBoots,
       secrets: options.secrets,
-      claimedUrls: (peer) => this.#acceptor.claimedUrls(peer),
+      claimedUrls: (peer) => this.#acceptor.raft.claimedUrls(peer),
       timings,
       tls: options.tls,
     };
-    this.#acceptor = new Acceptor(this.#context, options, this.#createAcceptorEvents());
+    this.#acceptor = new Acceptor(this.#context, options, this.#createAcceptorOwner());
     this.setPeers(options.peers);
   }
 
@@ -159,32 +144,36 @@ export class Peers implements PeersPort {
       get info() {
         return localPeerInfo(options.url, options.membershipVersion?.());
       },
-      isMember: (peer) => this.#endpoints.has(peer),
+      isMember: (peer) => this.#peers.endpoints.has(peer),
       formerClusters: options.formerClusters,
       highestBoot: (peer) => knownBoots.highestBoot(peer),
       compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
-      connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
-      reachedUrl: (peer) => this.#endpoints.get(peer)?.reachedUrl,
+      connectedBoot: (peer) => this.#acceptor.raft.connectedBoot(peer),
+      reachedUrl: (peer) => this.#peers.endpoints.get(peer)?.reachedUrl,
     };
   }
 
-  #createAcceptorEvents(): AcceptorEvents {
+  #createAcceptorOwner(): AcceptorOwner {
     const { events } = this.#options;
     return {
       onDiskDamage: (from) => this.onDiskDamage(from),
-      getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
+      getHosts: (peer) => this.#peers.endpoints.get(peer)?.hosts,
       onLinkUp: (hello) => {
         this.#dialLinkNow(hello);
-        this.#endpoints.get(hello.member)?.setAdvertisedUrl(hello.url);
+        this.#peers.endpoints.get(hello.member)?.setAdvertisedUrl(hello.url);
       },
       onUnconfirmed: (hello) => this.#dialLinkNow(hello),
       onStillUnconfirmed: (address, peer, text) => {
         if (this.#logThrottle.tryAcquire(`unconfirmed ${hex(peer)}`)) events.onUnconfirmedBoot?.(address, peer, text);
       },
-      onHandshakeFailed: (hello) => void this.#askDialerIfOutdated(hello),
+      onHandshakeFailed: (hello) => void this.#onHandshakeFailed(hello),
       onRejected: (address, peer, rejection) =>
         this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
     };
+  }
+
+  #hasStarted(): boolean {
+    return this.#context.local.boot > 0;
   }
 
   /** Listens on one more address and resolves with its port (0 selects any). Before `start`, it takes no messages. */
@@ -203,8 +192,8 @@ export class Peers implements PeersPort {
    * `close` comes first.
    */
   decideFirstStart(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#context.local.boot === 0, 'S6: a member must query its peers before its first start');
-    return queryUntilDecided(this.#context, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
+    assert(!this.#hasStarted(), 'S6: a member must query its peers before its first start');
+    return queryUntilDecided(this.#context, [...this.#peers.endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Sends an inquiry to the process at `url`. `signal` aborts it, and so does `close` by default. Never rejects. */
@@ -220,7 +209,7 @@ export class Peers implements PeersPort {
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
-    assert(boot > 0 && this.#context.local.boot === 0, 'S6: a member must start once, with a boot above 0');
+    assert(boot > 0 && !this.#hasStarted(), 'S6: a member must start once, with a boot above 0');
     Object.assign(this.#context.local, { boot, token, earlierTokens });
     this.#openLinks();
   }
@@ -247,67 +236,72 @@ export class Peers implements PeersPort {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }
 
-  /** Applies a new member list. An unlisted peer stays only while its own list is newer than this one. */
+  /** Applies a new member list. */
   configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
-    for (const [member, peer] of this.#unlisted) {
-      if (peer.membershipVersion <= membershipVersion) this.#unlisted.delete(member);
-    }
-    this.setPeers(this.#options.getAddresses?.(members, membershipVersion) ?? []);
+    this.#peers.setListed(this.#options.getAddresses(members, membershipVersion), membershipVersion);
+    this.#updateLinks();
   }
 
   /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
   setPeers(peers: readonly PeerAddress[]): void {
-    const unlisted = [...this.#unlisted.values()].filter(({ member }) => !peers.some((peer) => peer.member === member));
-    const all: readonly PeerAddress[] = [...peers, ...unlisted];
-    // Throws before anything has changed.
-    for (const url of all.flatMap(listUrls)) parsePeerUrl(url);
-    this.#listed = peers;
-    const previous = this.#endpoints;
-    this.#endpoints = new Map();
-    for (const peer of all) {
-      const old = previous.get(peer.member);
-      // The old endpoints, and with them the link, are kept unless the member's first URL has changed.
-      this.#endpoints.set(peer.member, old?.tryUpdate(peer) ? old : new PeerEndpoints(peer, this.#resolver, old));
-    }
+    this.#peers.setListed(peers);
+    this.#updateLinks();
+  }
+
+  /** Makes the links match the peers. */
+  #updateLinks(): void {
     for (const [member, link] of this.#links) {
-      const endpoints = this.#endpoints.get(member);
-      if (endpoints === link.peer) continue;
-      this.#links.delete(member);
-      void link.close();
-      const isStillPeer = endpoints !== undefined;
-      if (isStillPeer) continue;
-      this.#acceptor.drop(member);
-      this.onPeerRemoved?.(member);
+      const endpoints = this.#peers.endpoints.get(member);
+      const isRemoved = endpoints === undefined;
+      const hasNewUrl = endpoints !== link.peer;
+      if (isRemoved || hasNewUrl) {
+        this.#links.delete(member);
+        void link.close();
+      }
+      if (isRemoved) {
+        this.#acceptor.raft.drop(member);
+        this.onPeerRemoved?.(member);
+      }
     }
     this.#openLinks();
   }
 
-  #addUnlisted(member: MemberId, url: string, membershipVersion: number): void {
-    if (this.#unlisted.size >= unlistedPeersMax || !isPeerUrl(url)) return;
-    this.#unlisted.set(member, { member, url, membershipVersion });
-    this.setPeers(this.#listed);
+  #openLinks(): void {
+    if (!this.#hasStarted() || this.#stop.signal.aborted) return;
+    for (const [member, endpoints] of this.#peers.endpoints) {
+      if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
+    }
   }
 
-  /** Opens the link to a member that has just connected, without a backoff. That confirms its boot (see `Acceptor`). */
+  #createLink(endpoints: PeerEndpoints): Link {
+    const { member } = endpoints;
+    return new Link(endpoints, this.#context, {
+      onOpen: () => this.#acceptor.raft.resumeConfirmed(),
+      onRejected: (rejected) => this.#onDialRejected(member, rejected),
+      onRoundTrip: (ms) => {
+        // A link that is closing may still receive a pong.
+        if (this.#peers.endpoints.has(member)) this.onRoundTrip?.(member, ms);
+      },
+    });
+  }
+
+  /** Opens the link to a member that has just connected, without a backoff. That confirms its boot. */
   #dialLinkNow({ member, url, membershipVersion }: Hello): void {
-    if (!this.#endpoints.has(member)) this.#addUnlisted(member, url, membershipVersion);
+    if (this.#peers.tryAddUnlisted({ member, url, membershipVersion })) this.#updateLinks();
     this.#links.get(member)?.retryNow();
   }
 
   /**
-   * A member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But all
-   * the addresses that it knows may be outdated. So if a process with a newer member list has dialed it in vain, it
-   * sends that process a boot query.
+   * This member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But
+   * all the addresses that it knows may be outdated. So when a peer with a newer member list has failed to connect
+   * here, this member dials that peer with a boot query, in order to get the rejection.
    */
-  async #askDialerIfOutdated({ member, url, membershipVersion }: Hello): Promise<void> {
-    const { hasClusterFile, boot, info } = this.#context.local;
-    // The rejection of a boot query cannot prove its sender's secret, because the query has no challenge. Asking is
-    // therefore useful only in the two cases in which this member believes a rejection without that proof:
-    // - It has a cluster file, so TLS authenticates the sender.
-    // - It knows only its own secret, and so trusts any responder (`isAuthenticRejection`).
-    const knowsOnlyOwnSecret = (): boolean => this.#context.secrets()?.known.size === 1;
-    const mayTrust = hasClusterFile === true || knowsOnlyOwnSecret();
-    if (mayTrust && boot > 0 && membershipVersion > info.membershipVersion) await this.askIfOutdated(member, url);
+  async #onHandshakeFailed({ member, url, membershipVersion }: Hello): Promise<void> {
+    const isPeerNewer = membershipVersion > this.#context.local.info.membershipVersion;
+    // The response to a boot query carries no proof of its sender, so asking is useless if this member requires one.
+    if (isPeerNewer && this.#hasStarted() && trustsUnprovenRejection(this.#context)) {
+      await this.askIfOutdated(member, url);
+    }
   }
 
   /** Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. */
@@ -315,10 +309,10 @@ export class Peers implements PeersPort {
     if (this.#queriedMembers.has(member)) return;
     this.#queriedMembers.add(member);
     const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
-    const result = await dial(this.#context, peer, 'ask', this.#stop.signal);
+    const result = await dial(this.#context, peer, bootQuery, this.#stop.signal);
     this.#queriedMembers.delete(member);
     if (result.type === 'open') result.channel.destroy('not outdated');
-    else if (result.type === 'rejected' && isFatal(result.rejection.reason, this.#context.local.boot)) {
+    else if (result.type === 'rejected' && isFinalReason(result.rejection.reason, this.#context.local.boot)) {
       this.#onDialRejected(member, result);
     }
   }
@@ -347,47 +341,26 @@ export class Peers implements PeersPort {
   /** Streams a snapshot to `header.to`. Several streams may run at once. Never rejects. */
   sendSnapshot(header: SnapshotHeader, chunks: AsyncIterable<readonly RecordOrPack[]>): Promise<SnapshotSendResult> {
     assert(header.from === this.#options.member, 'peers: a snapshot must have the correct sender');
-    const peer = this.#endpoints.get(header.to);
+    const peer = this.#peers.endpoints.get(header.to);
     if (peer === undefined) return Promise.resolve({ ok: false, reason: 'not a member', bytes: 0 });
     return sendSnapshot(this.#context, peer, header, chunks, this.#stop.signal);
-  }
-
-  #openLinks(): void {
-    if (this.#context.local.boot === 0 || this.#stop.signal.aborted) return;
-    for (const [member, endpoints] of this.#endpoints) {
-      if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
-    }
-  }
-
-  #createLink(endpoints: PeerEndpoints): Link {
-    const { member } = endpoints;
-    return new Link(endpoints, this.#context, {
-      onOpen: () => this.#acceptor.resumeConfirmed(),
-      onRejected: (rejected) => this.#onDialRejected(member, rejected),
-      onRoundTrip: (ms) => {
-        // A link that is closing may still receive a pong.
-        if (this.#endpoints.has(member)) this.onRoundTrip?.(member, ms);
-      },
-    });
   }
 
   /**
    * Reports a rejection of an outgoing connection. It is *final* if the peer gave a reason that must stop this member.
    * But anything may respond at a member's address, so it is reported as `fatal` only if it is authenticated too (S9).
    */
-  #onDialRejected(member: MemberId, { url, by, isAuthenticated, rejection }: DialRejection): void {
-    const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
+  #onDialRejected(member: MemberId, { url, who, isAuthenticated, rejection }: DialRejection): void {
+    const isFinal = who === 'us' && isFinalReason(rejection.reason, this.#context.local.boot);
     const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
     const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
-    // `by` is the side that rejects, and `who` is the side that is rejected.
-    const who = by === 'peer' ? 'us' : 'them';
     this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
   }
 
   /** Rate-limits the reports. The key omits ports and unknown ids, which an unauthenticated peer can vary. */
   #notifyRejected(rejected: RejectionEvent): void {
     const { who, member, address, reason, fatal } = rejected;
-    const known = member !== undefined && this.#endpoints.has(member) ? hex(member) : '';
+    const known = member !== undefined && this.#peers.endpoints.has(member) ? hex(member) : '';
     const host = address.slice(0, address.lastIndexOf(':'));
     if (fatal || this.#logThrottle.tryAcquire([who, known, host, reason].join(' '))) {
       this.#options.events.onRejected(rejected);
@@ -403,7 +376,7 @@ export class Peers implements PeersPort {
     return [...this.#links].map(([member, link]) => ({
       member,
       outgoing: link.counters,
-      incoming: this.#acceptor.counters(member),
+      incoming: this.#acceptor.raft.counters(member),
     }));
   }
 

@@ -24,6 +24,7 @@ function member2(url: string) {
   const recorded: number[] = [];
   const rejections: RejectionEvent[] = [];
   const peers = new Peers({
+    getAddresses: () => [],
     clusterId: ids.clusterId,
     member: 2n,
     peers: [{ member: 1n, url }],

@@ -148,6 +148,7 @@ export class TestMember {
     this.boots = options.boots ?? new MemoryBoots();
     this.secrets = new MemorySecrets(id);
     this.peers = new Peers({
+      getAddresses: () => [],
       clusterId: options.clusterId ?? testCluster,
       member: id,
       peers,

@@ -40,6 +40,8 @@ const tokenBytes = 8;
  */
 const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage', 'inquiry'] as const;
 export type Purpose = (typeof purposes)[number];
+export const bootQuery = 'ask' satisfies Purpose;
+export const statusQuery = 'look' satisfies Purpose;
 
 /** A member's version and address. */
 export interface PeerInfo {

@@ -55,7 +55,7 @@ export function checkProof(dialerHello: Hello, { proof }: Hello, { known }: Peer
  * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its
  * address is trusted. After that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has
  * lost its data). The secrets were lost with that data, so the claim cannot be verified, and ignoring it could let this
- * member vote twice. That rejection stops a member only on its first boot (`isFatal`).
+ * member vote twice. That rejection stops a member only on its first boot (`isFinalReason`).
  */
 export function isAuthenticRejection(
   dialerHello: Hello,

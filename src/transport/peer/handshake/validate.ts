@@ -1,5 +1,5 @@
 /**
- * Validates the other side's hello before anything else is read, and decides which rejections are fatal. It detects
+ * Validates the other side's hello before anything else is read, and decides which rejections are final. It detects
  * data directories that are stale, emptied or from another cluster.
  * Invariants: S6 (wrong data directories are rejected).
  *
@@ -59,7 +59,7 @@ export type BootVerdict = 'new' | 'same' | 'older';
  * one. `emptyReturn` says that this member has lost its data. An emptied directory has boot 0, and 1 after its first
  * start, so a member with a higher `boot` knows that this is untrue, whatever the sender says.
  */
-export function isFatal(reason: RejectionReason, boot: number): boolean {
+export function isFinalReason(reason: RejectionReason, boot: number): boolean {
   return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);
 }
 
@@ -188,6 +188,11 @@ function checkDuplicateProcess(hello: Hello, local: HandshakeContext): Rejection
   const existing = `member ${hex(hello.member)} is here from ${connected.address} at start ${connected.boot}`;
   const remedy = 'if this lasts, two processes run on copies of one data directory; stop one';
   return newRejection('busy', `${existing} and comes with start ${hello.boot} too: ${remedy}`);
+}
+
+/** Whether a result of `checkDialer` comes from `checkDuplicateProcess`, its only check that says `busy`. */
+export function isDuplicateProcess(rejection: Rejection): boolean {
+  return rejection.reason === 'busy';
 }
 
 /** Whether two boots of a member are the same process. A token of 0n means that none was sent, and matches any. */

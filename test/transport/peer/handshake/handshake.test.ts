@@ -17,7 +17,7 @@ import {
   checkAcceptor,
   checkDialer,
   type HandshakeContext,
-  isFatal,
+  isFinalReason,
 } from '../../../../src/transport/peer/handshake/validate.ts';
 import { Peers } from '../../../../src/transport/peer/peers.ts';
 import type { PeerTimings } from '../../../../src/transport/peer/timings.ts';
@@ -475,10 +475,14 @@ test('dialer and acceptor apply the same validation', () => {
   expect(checkDialer({ ...raw, membershipVersion: 3 }, withMembershipVersion(3))?.reason).toBe('unknownMember');
   expect(checkDialer({ ...raw, membershipVersion: 2 }, withMembershipVersion(3))?.reason).toBe('removed');
   expect(checkDialer({ ...raw, membershipVersion: 4 }, withMembershipVersion(3))).toBeUndefined();
-  expect(isFatal('removed', 9)).toBe(true);
-  expect([isFatal('staleBoot', 9), isFatal('emptyReturn', 1), isFatal('emptyReturn', 2)]).toEqual([true, true, false]);
+  expect(isFinalReason('removed', 9)).toBe(true);
+  expect([isFinalReason('staleBoot', 9), isFinalReason('emptyReturn', 1), isFinalReason('emptyReturn', 2)]).toEqual([
+    true,
+    true,
+    false,
+  ]);
   const others = ['clusterMismatch', 'wrongTarget', 'notAPeer', 'busy', 'unknownMember', 'release'] as const;
-  expect(others.some((reason) => isFatal(reason, 1))).toBe(false);
+  expect(others.some((reason) => isFinalReason(reason, 1))).toBe(false);
 });
 
 test('without a recorded token only the boot number is compared', async () => {
@@ -486,6 +490,7 @@ test('without a recorded token only the boot number is compared', async () => {
   await knownBoots.record(1n, 5, 0n);
   const secrets = new MemorySecrets(2n);
   const member = new Peers({
+    getAddresses: () => [],
     clusterId: testCluster,
     member: 2n,
     peers: [{ member: 1n, url: unreachableUrl }],
