@@ -140,11 +140,14 @@ export class Call implements RpcContext, Reply, ResponseTarget, StreamHandler, D
     this.#endListeners.push(listener);
   }
 
-  addBacklog(bytes: number): void {
+  onQueued(bytes: number): void {
     this.connection.addBacklog(bytes);
-    const hasEnteredQueue = bytes > 0;
-    if (hasEnteredQueue) this.#stream.upload?.keepWhileQueued();
-    else this.#stream.upload?.releaseFromQueue();
+    this.#stream.upload?.keepWhileQueued();
+  }
+
+  onDequeued(bytes: number): void {
+    this.connection.addBacklog(-bytes);
+    this.#stream.upload?.releaseFromQueue();
   }
 
   // The result of a unary method (`Reply`)

@@ -48,10 +48,11 @@ export interface RpcContext {
   /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
   /**
-   * A busy member makes writes wait in its admission queue. This reports that a request of `bytes` has entered that
-   * queue or, if negative, has left it. The transport slows down a client that has many bytes there.
+   * A busy member makes writes wait in its admission queue. These report that a request of `bytes` has entered or left
+   * that queue. The transport slows down a client that has many bytes there.
    */
-  addBacklog?(bytes: number): void;
+  onQueued?(bytes: number): void;
+  onDequeued?(bytes: number): void;
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;
   /** Whether the client has so many unread responses that this one would be rejected, and so need not be built. */

@@ -121,9 +121,9 @@ class Link {
       kind: 'unary',
       call: (request, ctx, reply) => {
         message(request);
-        ctx.addBacklog?.(request.length);
+        ctx.onQueued?.(request.length);
         const admit = (): void => {
-          ctx.addBacklog?.(-request.length);
+          ctx.onDequeued?.(request.length);
           reply.done(new Uint8Array(0));
         };
         this.#queued.push({ bytes: request.length, admit });

@@ -112,7 +112,7 @@ class PendingCall implements Task, Reply {
   submit(queue: FairQueue, costUs: number): void {
     this.#wasQueued = !queue.submit(this.#client.writes, costUs, this);
     // The transport slows down a connection with many queued bytes.
-    if (this.#wasQueued) this.#ctx.addBacklog?.(this.#request.length);
+    if (this.#wasQueued) this.#ctx.onQueued?.(this.#request.length);
   }
 
   start(permit: Permit, waitedMs: number): void {
@@ -124,7 +124,7 @@ class PendingCall implements Task, Reply {
 
   #runAfterWaiting(waitedMs: number): void {
     const ctx = this.#ctx;
-    ctx.addBacklog?.(-this.#request.length);
+    ctx.onDequeued?.(this.#request.length);
     if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
     // Drop a write whose caller has given up. Applying it now could overwrite what that caller has written since.
     if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
@@ -133,7 +133,7 @@ class PendingCall implements Task, Reply {
   }
 
   timedOut(): void {
-    this.#ctx.addBacklog?.(-this.#request.length);
+    this.#ctx.onDequeued?.(this.#request.length);
     this.failed(new UnavailableError('timedOut'));
   }
 

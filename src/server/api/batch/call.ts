@@ -45,8 +45,12 @@ export class BatchedCall implements CallContext, Reply {
     return this.#abort.signal;
   }
 
-  addBacklog(bytes: number): void {
-    this.#batch.addBacklog?.(bytes);
+  onQueued(bytes: number): void {
+    this.#batch.onQueued?.(bytes);
+  }
+
+  onDequeued(bytes: number): void {
+    this.#batch.onDequeued?.(bytes);
   }
 
   onEnd(listener: (reason: unknown) => void): void {

@@ -118,9 +118,12 @@ export class HttpCall implements CallContext, Outgoing {
     return this.#hasEnded;
   }
 
-  /** Called with a positive size when the request begins to wait for admission, and with a negative one afterwards. */
-  addBacklog(bytes: number): void {
-    this.upload.setQueued(bytes > 0);
+  onQueued(): void {
+    this.upload.setQueued(true);
+  }
+
+  onDequeued(): void {
+    this.upload.setQueued(false);
   }
 
   /** Ends the call at once, and closes the connection after any earlier pipelined responses. */

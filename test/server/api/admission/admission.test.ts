@@ -165,11 +165,11 @@ test('a queued write counts as backlog, and is dropped if it is canceled or its 
   const { member, call } = start();
   const abort = new AbortController();
   let backlog = 0;
-  const addBacklog = (bytes) => (backlog += bytes);
+  const hooks = { onQueued: (bytes) => (backlog += bytes), onDequeued: (bytes) => (backlog -= bytes) };
   const outcomes = [
-    call(put, { key, value: Buffer.alloc(1_000_000) }, heavy, { addBacklog }),
+    call(put, { key, value: Buffer.alloc(1_000_000) }, heavy, hooks),
     ...[{ signal: abort.signal }, { timeoutMs: 50 }, { timeoutMs: 500 }].map((more) =>
-      call(put, { key }, heavy, { addBacklog, ...more }),
+      call(put, { key }, heavy, { ...hooks, ...more }),
     ),
   ];
   expect(backlog).toBe(3 * 3);
