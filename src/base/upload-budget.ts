@@ -89,9 +89,9 @@ export class Upload implements Linked<Upload> {
     this.account.budget.keepWhileQueued(this);
   }
 
-  /** Reports that the request has left the admission queue. */
+  /** Reports that the request has left the admission queue. A stream's next message may be arriving by then. */
   releaseFromQueue(): void {
-    this.account.budget.release(this);
+    if (this.state === 'queued') this.account.budget.release(this);
   }
 
   /** Ends the upload. A queued one is left alone, because the queue still holds its request. */

@@ -71,6 +71,15 @@ test('a queued request keeps its reservation after its call ends, and through ti
   expect([events, account.throttle?.isThrottled]).toEqual([['next continues'], false]);
 });
 
+test('an upload that is still arriving is unaffected when an earlier request of its stream leaves the queue', () => {
+  const { budget, events, start } = createBudget();
+  const account = budget.account();
+  const first = start(account, 'first', 2 * mb);
+  start(account, 'waiting').releaseFromQueue();
+  first.release();
+  expect(events).toEqual(['waiting continues']);
+});
+
 test('the upload that has been silent the longest is evicted, never one with a reservation', () => {
   const { budget, events, start } = createBudget();
   const account = budget.account();
