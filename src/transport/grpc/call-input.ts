@@ -139,7 +139,7 @@ export class RequestStream extends CallInput implements Incoming {
   #isPaused = false;
   /** The bytes that arrived during a pause and are not parsed yet. */
   #waitingBytes: InputBuffer | undefined;
-  #halfClose: 'expected' | 'arrived' | 'delivered' = 'expected';
+  #halfClose: 'expected' | 'arrived' | 'scheduled' = 'expected';
 
   start(method: Extract<Method, { kind: 'bidi' }>): void {
     try {
@@ -186,9 +186,7 @@ export class RequestStream extends CallInput implements Incoming {
 
   onHalfClose(): void {
     this.#halfClose = 'arrived';
-    // To cancel a call, grpc-js half-closes its stream and then resets it. The method would take the half-close for a
-    // normal end, so it learns of it only after the reset has had time to arrive.
-    if (!this.#mustWait()) afterNextPoll(() => this.#deliverHalfClose());
+    this.#scheduleHalfClose();
   }
 
   override close(): void {
@@ -206,12 +204,21 @@ export class RequestStream extends CallInput implements Incoming {
     while (this.#waitingBytes !== undefined && !this.#isPaused) {
       if (this.#waitingBytes.read((chunk, from, to) => this.parse(chunk, from, to))) this.#waitingBytes = undefined;
     }
-    if (this.#halfClose === 'arrived' && !this.#mustWait()) this.#deliverHalfClose();
+    this.#scheduleHalfClose();
+  }
+
+  /**
+   * To cancel a call, grpc-js half-closes its stream and then resets it. The method would take the half-close for a
+   * normal end, so it learns of it only after the reset has had time to arrive.
+   */
+  #scheduleHalfClose(): void {
+    if (this.#halfClose !== 'arrived' || this.#mustWait()) return;
+    this.#halfClose = 'scheduled';
+    afterNextPoll(() => this.#deliverHalfClose());
   }
 
   #deliverHalfClose(): void {
-    if (this.call.hasEnded || this.#halfClose === 'delivered') return;
-    this.#halfClose = 'delivered';
+    if (this.call.hasEnded) return;
     try {
       if (this.hasPartialRequest) this.call.fail(new RpcError('Internal', 'unexpected EOF'));
       else this.#sink?.end();

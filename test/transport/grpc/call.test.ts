@@ -1,12 +1,14 @@
 /** Tests RPC cancellation and send budget accounting. */
 
 import { connect } from 'node:http2';
+import { setImmediate } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { transportErrors } from '../../../src/server/api/wire/errors.ts';
 import { wire } from '../../../src/server/api/wire/messages.ts';
 import { Call, type CallConnection } from '../../../src/transport/grpc/call.ts';
 import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';
+import type { Incoming } from '../../../src/transport/rpc/service.ts';
 import { bytes, Fixture, framed, until } from '../../server/api/wire-client.ts';
 
 const methods = ['KV/Put', 'Lease/LeaseKeepAlive', 'Watch/Watch', 'Maintenance/Snapshot', 'No/Such'];
@@ -24,7 +26,7 @@ test('a stream reset at any point of an RPC causes no error and leaks nothing', 
         const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
         stream.on('error', () => {});
         if (body !== '') stream.write(Buffer.from(body, 'latin1'));
-        for (let i = 0; i < iterations; i++) await new Promise((resolve) => setImmediate(resolve));
+        for (let i = 0; i < iterations; i++) await setImmediate();
         stream.close(8);
       }
     }
@@ -62,3 +64,23 @@ test.each([true, false])('trySend respects the send budget (accepted: %s)', (acc
   expect([call.trySend(new DataView(new ArrayBuffer(9)), 9), call.hasEnded]).toEqual([accepts, !accepts]);
   expect([tryReserveResponse.mock.calls, trySend.mock.calls.length]).toEqual([[[9, 1]], accepts ? 1 : 0]);
 });
+
+test.each([true, false])(
+  'a half-close behind a pause waits for a reset that follows it (reset: %s)',
+  async (isReset) => {
+    const call = new Call({} as Stream, {} as RequestHeaders, {} as CallConnection);
+    const sink = { message: vi.fn(), end: vi.fn() };
+    const started = Promise.withResolvers<Incoming>();
+    call.begin({ kind: 'bidi', call: started.resolve });
+    const incoming = await started.promise;
+    incoming.listen(sink);
+    incoming.pause();
+    call.onHalfClose();
+    incoming.resume();
+    await setImmediate();
+    if (isReset) call.onAbort();
+    await setImmediate();
+    await setImmediate();
+    expect(sink.end).toHaveBeenCalledTimes(isReset ? 0 : 1);
+  },
+);
