@@ -30,6 +30,7 @@ export class SocketOutput {
    */
   write(writer: FrameWriter): number {
     const socket = this.#socket;
+    if (socket.writableLength === 0) this.#pinnedBytes = 0;
     if (writer.length < zeroCopyBytesMin || socket.writableLength > 0) {
       socket.write(writer.take());
       return 0;

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
 import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
 import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
+import { SocketOutput } from '../../../src/transport/grpc/socket-output.ts';
 import { writerBytes } from '../../../src/transport/http2/connection.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';
@@ -63,4 +64,17 @@ test('stops writing when the send budget destroys its socket', () => {
   streams[0]?.sendMessage(Buffer.alloc(8 * writerBytes));
   connection.send(new FrameWriter(writerBytes));
   expect([socket.destroyed, socket.writesAfterDestroy]).toEqual([true, 0]);
+});
+
+test('a write buffer counts only until the socket has been empty', () => {
+  const socket = new StuckSocket();
+  const output = new SocketOutput(socket as unknown as Socket);
+  const writer = new FrameWriter(writerBytes);
+  writer.writeBytes(Buffer.alloc(writerBytes / 2), 0, writerBytes / 2);
+  output.write(writer);
+  expect(output.bufferedBytes).toBe(writerBytes);
+  socket.writableLength = 0;
+  writer.writeByte(1);
+  output.write(writer);
+  expect(output.bufferedBytes).toBe(1);
 });
