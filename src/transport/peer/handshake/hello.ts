@@ -130,7 +130,8 @@ export function readHello(body: Buffer): Hello | Rejection {
   }
   const protocol = reader.varint();
   if (!reader.ok) return malformedHello;
-  if (protocol !== peerProtocol) return unsupportedRelease(`peer protocol ${protocol}`);
+  if (protocol > peerProtocol) return newerProtocol(protocol);
+  if (protocol < peerProtocol) return unsupportedRelease(`peer protocol ${protocol}`);
   const clusterId = reader.u64();
   const member = reader.u64();
   const target = reader.u64();
@@ -165,4 +166,9 @@ function unsupportedRelease(older: string): Rejection {
   const cause = `a member of ${older} has met one of leasehold ${release}, which runs only beside ${oldestPeerRelease} or later`;
   const remedy = `restart all older members with ${release} and their data directories, or take all to ${oldestPeerRelease} first`;
   return newRejection('release', `${cause}; ${remedy} (docs/UPGRADING.md#from-an-older-release)`);
+}
+
+function newerProtocol(protocol: number): Rejection {
+  const cause = `a member of the newer peer protocol ${protocol} has met one of leasehold ${release}`;
+  return newRejection('release', `${cause}; upgrade the latter (docs/UPGRADING.md)`);
 }

@@ -108,7 +108,12 @@ const matrix: readonly [string, () => Buffer, RejectionReason, RegExp][] = [
     'notAPeer',
     /members/,
   ],
-  ['another version', () => editedHello((body) => body.fill(9, 8, 9)), 'release', /peer protocol 9/],
+  [
+    'another version',
+    () => editedHello((body) => body.fill(9, 8, 9)),
+    'release',
+    /peer protocol 9.*upgrade the latter/,
+  ],
   ['a version and nothing else', () => editedHello((body) => body.fill(9, 8, 9).subarray(0, 9)), 'release', /9/],
   ['another purpose', () => editedHello((body) => body.fill(7, 42, 43)), 'malformed', /malformed/],
   ['a hello without its clock', () => editedHello((body) => body.subarray(0, -2)), 'malformed', /malformed/],
