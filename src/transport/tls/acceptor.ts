@@ -241,10 +241,15 @@ export class TlsAcceptor {
       const threshold = expiryWarningDays.find((each) => days < each);
       if (threshold === undefined || threshold >= (this.#warnedDays.get(flag) ?? Number.POSITIVE_INFINITY)) continue;
       this.#warnedDays.set(flag, threshold);
-      const when = days < 0 ? 'has expired' : `expires in ${days} days`;
-      this.#log.warn(`the certificate of --${flag} ${when}; replace the file`);
+      this.#log.warn(`the certificate of --${flag} ${describeExpiry(days)}; replace the file`);
     }
   }
+}
+
+function describeExpiry(wholeDays: number): string {
+  if (wholeDays < 0) return 'has expired';
+  if (wholeDays === 0) return 'expires within a day';
+  return wholeDays === 1 ? 'expires in 1 day' : `expires in ${wholeDays} days`;
 }
 
 async function loadFirst<T>(load: () => Promise<T>): Promise<Reloadable<T>> {

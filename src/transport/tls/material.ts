@@ -5,7 +5,7 @@
  * then presents `--peer-client-cert-file` if that is set, and otherwise the certificate with which it listens.
  */
 import { constants, type KeyObject, type X509Certificate } from 'node:crypto';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { assert } from '../../base/assert.ts';
@@ -146,13 +146,19 @@ function expiryMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/** Creates the certificate and key of --auto-tls, unless both exist. */
+/** Creates the certificate and key of --auto-tls, unless both exist. Loading reports any other read error. */
 async function createSelfSigned({ selfSigned: request, certFile, keyFile }: TlsSettings): Promise<void> {
   if (request === undefined) return;
-  const existing = await Promise.allSettled([readFile(certFile), readFile(keyFile)]);
-  if (existing.every(({ status }) => status === 'fulfilled')) return;
+  if (!(await isMissing(certFile)) && !(await isMissing(keyFile))) return;
   const { cert, key } = newSelfSigned('leasehold', request.hosts, request.days, Date.now());
   await mkdir(dirname(certFile), { recursive: true, mode: 0o700 });
   await writeFile(keyFile, key, { mode: 0o600 });
   await writeFile(certFile, cert);
+}
+
+function isMissing(path: string): Promise<boolean> {
+  return stat(path).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === 'ENOENT' || code === 'ENOTDIR',
+  );
 }

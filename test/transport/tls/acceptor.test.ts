@@ -1,7 +1,7 @@
 /** Tests TLS on the client port: client certificates, ALPN and file reloads. */
 
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect as connectPlain, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -217,6 +217,9 @@ test('expiry times are reported per file, with an advance warning', async () => 
   await acceptor.reload();
   expect(ends()).toEqual({ 'cert-file': days(5), 'trusted-ca-file': days(400) });
   expect(lastWarning()).toContain('the certificate of --cert-file expires in 4 days');
+  writeFile('cert.pem', `${member.cert}${newAuthority('between', 1, Date.now()).cert}`);
+  await acceptor.reload();
+  expect(lastWarning()).toContain('the certificate of --cert-file expires within a day');
   writeFile('cert.pem', member.cert);
   writeFile('ca.pem', ca.cert);
 });
@@ -247,6 +250,18 @@ test('a failure to regenerate the auto-tls certificate keeps the old one', async
   await acceptor.reload();
   expect(logLines.at(-1)).toContain('--auto-tls: cannot make');
   expect(await fetchHealth(undefined, { rejectUnauthorized: false })).toContain('true');
+});
+
+test('an auto-tls key is not replaced when the certificate exists but cannot be read', async () => {
+  const selfSigned = { hosts: ['127.0.0.1'], days: 1 };
+  const auto = { caFile: undefined, crlFile: undefined, requiresClientCert: false, selfSigned };
+  const [certFile, keyFile] = [path('unreadable/cert.pem'), path('unreadable/key.pem')];
+  await start({ ...auto, certFile, keyFile });
+  const key = readFileSync(keyFile, 'utf8');
+  rmSync(certFile);
+  mkdirSync(certFile);
+  await acceptor.reload();
+  expect(readFileSync(keyFile, 'utf8') === key).toBe(true);
 });
 
 test('the error for a missing or invalid file names its flag', async () => {
