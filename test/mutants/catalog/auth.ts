@@ -145,7 +145,7 @@ export const authMutants: readonly Mutant[] = [
       edit(
         'src/transport/peer/acceptor.ts',
         'const authFailure = await authenticateDialer(',
-        'const authFailure = (await this.#recordBoot(hello)) ?? await authenticateDialer(',
+        'await this.#context.knownBoots.record(hello.member, hello.boot, hello.token); const authFailure = await authenticateDialer(',
       ),
     ],
     caughtBy: ['S9'],
