@@ -31,7 +31,7 @@ export class ReadyQueue {
   /** Adds a lease, or moves it forward if it has become more urgent. */
   add(lease: TrackedLease): void {
     const remainingMs = lease.remainingMs(this.#clock);
-    const isAwaited = !lease.confirmed || lease.awaitedBatch > 0;
+    const isAwaited = !lease.confirmed || lease.requiresRenewal;
     const atMs = this.#clock.monotonicMs() + (isAwaited ? Math.min(remainingMs, awaitedDeadlineMs) : remainingMs);
     const previousSlot = this.#slotByLease.get(lease);
     if (previousSlot !== undefined) {

@@ -1,31 +1,27 @@
 /**
  * Keeps all leases of a client alive, using one stream and one timer. Each lease (`TrackedLease`) is renewed every
- * third of its TTL. Each renewal goes through these states:
+ * third of its TTL:
  *
- * 1. It waits in `#times` until it is due (`#tick`).
- * 2. It waits in `#ready` until the stream has room. `#flush` sends the ready renewals together, in a numbered batch,
- *    and puts the lease's next renewal into `#times` at once.
- * 3. It is in flight. The response extends the lease's safe deadline, counted from when the batch was sent. If the
- *    stream breaks instead, the renewal returns to `#ready`, and the next one is taken out of `#times` again.
- *
- * A lease has at most one renewal in flight. Suppose that this is in batch 7, the last one sent, and that a caller asks
- * for a renewal or the next one falls due. The lease then notes `awaitedBatch = 8`. The response to batch 7 does not
- * satisfy that, so it returns the lease to `#ready`. A response to batch 8 or later resets the note to 0, for "none".
+ * 1. When a renewal falls due, `#tick` makes the lease *ready* in the `RenewalSchedule`.
+ * 2. When the stream has room, `#flush` sends the ready leases together, in a numbered batch, and schedules the next
+ *    renewal of each.
+ * 3. `#onResponse` extends the lease's safe deadline, counted from when the batch was sent. If the stream breaks
+ *    instead, `#onBroken` makes the lease ready again.
  *
  * A lease is *confirmed* once a member has acknowledged its grant or a renewal. It is *lost* if its safe deadline
  * passes or a member reports it missing. Its listeners are then notified, and it is never renewed again.
  */
 
 import { onAbort } from '../abort.ts';
-import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
+import { elapsedMs, type Instant, readClocks } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import type { LeaseError } from '../errors.ts';
 import type { HeldKey, KeyDeletion } from '../watch/deletion.ts';
-import { ReadyQueue } from './ready-queue.ts';
+import { DeadlineChecks } from './deadline-checks.ts';
+import { RenewalSchedule } from './renewal-schedule.ts';
 import { RenewalStream, type RenewalStreamListener } from './renewal-stream.ts';
-import { RenewalTimes } from './renewal-times.ts';
 import { ShortestTtl } from './shortest-ttl.ts';
-import { catchUpMs, firstDueMs, nextDueMs, periodMs } from './timing.ts';
+import { periodMs } from './timing.ts';
 import {
   type LeaseListener,
   type LeaseLoss,
@@ -79,9 +75,8 @@ export class Renewer {
   readonly #context: ClientContext;
   readonly #stream: RenewalStream;
   readonly #leases = new Map<bigint, TrackedLease>();
-  readonly #times: RenewalTimes;
-  /** Renewals that are due but not yet sent. */
-  readonly #ready: ReadyQueue;
+  readonly #schedule: RenewalSchedule;
+  readonly #deadlines: DeadlineChecks;
   readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
   #flushScheduled = false;
@@ -97,8 +92,8 @@ export class Renewer {
   constructor(context: ClientContext) {
     this.#context = context;
     this.#stream = new RenewalStream(context, this.#createStreamListener());
-    this.#times = new RenewalTimes(context.clock);
-    this.#ready = new ReadyQueue(context.clock);
+    this.#schedule = new RenewalSchedule(context.clock);
+    this.#deadlines = new DeadlineChecks(context.clock);
     this.#timer = new WakeTimer(context.clock, (lateMs) => this.#tick(lateMs));
     const { monotonicMs, wallMs } = readClocks(context.clock);
     this.#wallAheadMs = wallMs - monotonicMs;
@@ -121,31 +116,40 @@ export class Renewer {
 
   /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
   track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
-    const { clock } = this.#context;
     // Several listeners can share one lease.
-    const existing = this.#findUnlessRegranted(id, confirmation?.sent);
-    const lease = existing ?? new TrackedLease(id, readClocks(clock), timeoutMs, this.#nextBatch());
+    const lease = this.#findUnlessRegranted(id, confirmation?.sent) ?? this.#createLease(id, timeoutMs);
     lease.listeners.push(listener);
     if (this.#closed) {
       this.#markLost(lease, 'closed');
       return lease;
     }
-    if (existing === undefined) this.#leases.set(id, lease);
     this.#stream.start();
-    if (confirmation !== undefined) {
+    if (confirmation === undefined) this.#awaitConfirmation(lease, timeoutMs);
+    else {
       this.#extend(lease, confirmation.sent, confirmation.ttlMs);
       this.partner?.onConfirmed?.(lease, confirmation.sent, confirmation.ttlMs);
-    } else if (existing === undefined) {
-      // Only a response can show whether the lease exists, and what its TTL is.
-      this.#enqueue(lease);
-    } else {
-      // The lease may still be waiting for its first response. This listener gets its whole timeout for that too.
-      lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
     }
-    const hasDeadlineCheck = lease.deadlineSlot !== undefined;
-    if (!hasDeadlineCheck) this.#times.scheduleDeadlineCheck(lease);
+    if (!this.#deadlines.has(lease)) this.#deadlines.schedule(lease);
     this.#scheduleTimer();
     return lease;
+  }
+
+  #createLease(id: bigint, timeoutMs: number): TrackedLease {
+    const lease = new TrackedLease(id, readClocks(this.#context.clock), timeoutMs, this.#nextBatch());
+    this.#leases.set(id, lease);
+    return lease;
+  }
+
+  /** For a listener that has brought no confirmation. Only a response shows whether the lease exists, and its TTL. */
+  #awaitConfirmation(lease: TrackedLease, timeoutMs: number): void {
+    const isFirstListener = lease.listeners.length === 1;
+    if (isFirstListener) {
+      this.#enqueue(lease);
+      return;
+    }
+    // The lease may still be waiting for its first response. This listener gets its whole timeout for that too.
+    const waitedMs = elapsedMs(this.#context.clock, lease.since);
+    lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, waitedMs + timeoutMs);
   }
 
   /**
@@ -184,7 +188,7 @@ export class Renewer {
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
   renew(lease: TrackedLease): void {
     if (lease.removed) return;
-    lease.awaitedBatch = this.#nextBatch();
+    lease.requireRenewal(this.#nextBatch());
     this.#enqueue(lease);
   }
 
@@ -201,7 +205,7 @@ export class Renewer {
   #createStreamListener(): RenewalStreamListener {
     return {
       onOpen: () => {
-        spreadMissedRenewals(this.#ready, this.#times, this.#context.clock);
+        this.#schedule.spreadMissedRenewals();
         this.#flush();
         this.#scheduleTimer();
       },
@@ -209,7 +213,7 @@ export class Renewer {
       onResponse: (id, ttlMs, batch) => this.#onResponse(id, ttlMs, batch),
       onBroken: (unanswered, error) => this.#onBroken(unanswered, error),
       shortestTtlMs: () => this.#shortestTtl.ttlMs,
-      leastRemainingMs: () => this.#ready.leastRemainingMs(),
+      leastRemainingMs: () => this.#schedule.leastRemainingMs(),
     };
   }
 
@@ -217,9 +221,9 @@ export class Renewer {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#lastError = undefined;
-    // If another renewal was requested while this one was in flight, it can be sent now.
-    if (lease.awaitedBatch > batch.number) this.#enqueue(lease);
-    else lease.awaitedBatch = 0;
+    lease.noteResponse(batch);
+    // Another renewal was required while this one was in flight. It can be sent now.
+    if (lease.requiresRenewal) this.#enqueue(lease);
     // A batch from before this lease was tracked has renewed an earlier lease with the same ID.
     if (batch.number < lease.firstBatch) return;
     if (ttlMs <= 0) {
@@ -241,13 +245,11 @@ export class Renewer {
     this.#lastError = error;
     for (const id of unanswered) {
       const lease = this.#leases.get(id);
-      if (lease === undefined) continue;
-      this.#times.cancelRenewal(lease);
-      this.#ready.add(lease);
+      if (lease !== undefined) this.#schedule.bringForward(lease);
     }
     // If access is denied, leases that still await their first response will never get one.
     if (error.code !== 'auth_failed' && error.code !== 'permission_denied') return;
-    for (const lease of [...this.#ready]) if (!lease.confirmed) this.#markLost(lease, 'unreachable');
+    for (const lease of this.#schedule.readyLeases()) if (!lease.confirmed) this.#markLost(lease, 'unreachable');
   }
 
   /** Sends as many ready renewals as the stream has capacity for. */
@@ -256,25 +258,33 @@ export class Renewer {
     for (;;) {
       this.#stream.moveIfIdle();
       const capacity = this.#stream.capacity();
-      if (capacity === 0 || this.#ready.size === 0) break;
-      const ids: bigint[] = [];
-      const sentMs = this.#context.clock.monotonicMs();
-      for (let lease = this.#ready.take(); lease !== undefined; lease = this.#ready.take()) {
-        // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
-        if (!this.held(lease)) continue;
-        // An id has at most one renewal in flight. Setting `awaitedBatch` makes `#onResponse` enqueue the lease again.
-        if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
-        else lease.awaitedBatch = this.#nextBatch();
-        if (lease.confirmed) this.#setDue(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));
-        if (ids.length === capacity) break;
-      }
+      if (capacity === 0 || !this.#schedule.hasReady) break;
+      const ids = this.#takeBatch(capacity);
       if (ids.length > 0) this.#stream.send(ids);
     }
     this.#scheduleTimer();
   }
 
+  /** Takes the IDs of at most `capacity` ready leases, and schedules the next renewal of each. */
+  #takeBatch(capacity: number): bigint[] {
+    const ids: bigint[] = [];
+    const sentMs = this.#context.clock.monotonicMs();
+    while (ids.length < capacity) {
+      const lease = this.#schedule.takeReady();
+      if (lease === undefined) break;
+      // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
+      if (!this.held(lease)) continue;
+      // An ID has at most one renewal in flight. Another has to wait until `#onResponse` enqueues the lease again.
+      if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
+      else lease.requireRenewal(this.#nextBatch());
+      if (lease.confirmed) this.#schedule.scheduleNext(lease, sentMs);
+    }
+    return ids;
+  }
+
+  /** Makes the lease ready, and flushes in the next microtask. */
   #enqueue(lease: TrackedLease): void {
-    this.#ready.add(lease);
+    this.#schedule.makeReady(lease);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     // Jest's fake timers stop `queueMicrotask`, and the test cluster must work with them.
@@ -291,46 +301,40 @@ export class Renewer {
     // find the new one and move there. Only a first or new TTL needs new times.
     if (previousTtlMs === ttlMs) return;
     this.#shortestTtl.change(previousTtlMs, ttlMs);
-    this.#times.scheduleDeadlineCheck(lease);
-    // A lease that is ready needs no timer. `#flush` will schedule its next renewal at whole periods from `dueMs`.
-    if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
-    else this.#setDue(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#context.clock.random()));
+    this.#deadlines.schedule(lease);
+    this.#schedule.startPeriods(lease, sent);
     this.#scheduleTimer();
-  }
-
-  /** Schedules the next renewal. Later ones follow at whole periods from `dueMs`. */
-  #setDue(lease: TrackedLease, dueMs: number): void {
-    lease.dueMs = dueMs;
-    this.#times.renewAt(lease, dueMs);
-  }
-
-  /** Also abandons the stream if the lease's previous renewal has been in flight for too long. */
-  #onRenewalDue(lease: TrackedLease, nowMs: number): void {
-    this.#ready.add(lease);
-    const sentMs = this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs;
-    if (nowMs - sentMs > unansweredPeriodsMax * periodMs(lease.ttlMs)) this.#stream.fail('a renewal timed out');
   }
 
   #tick(lateMs: number): void {
     this.partner?.receive();
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#context.clock);
     this.#checkWallClock(wallMs - nowMs);
-    // As in `held`, a lease past its safe deadline is lost, even if a response is waiting in the socket.
-    this.#times.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
-    const postpone = lateMs > pauseThresholdMs && !this.#postponed;
-    this.#postponed = postpone;
-    if (postpone) {
-      // The process was paused, so responses may be waiting in the socket. Read them before deciding that the member is
-      // unresponsive. This is not done twice in a row, or a process whose timers are always late would never renew.
-      this.#stream.extendDeadline(lateMs);
-      this.#timer.schedule(nowMs + graceMs);
-      return;
-    }
+    // Losses come first. As in `held`, a lease past its safe deadline is lost, even if a response waits in the socket.
+    this.#deadlines.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
+    // If the process was paused, responses may be waiting in the socket. They are read before the member is judged.
+    // This is not done twice in a row, or a process whose timers are always late would never renew.
+    if (lateMs > pauseThresholdMs && !this.#postponed) this.#postponeRenewals(nowMs, lateMs);
+    else this.#sendDueRenewals(nowMs);
+  }
+
+  #postponeRenewals(nowMs: number, pausedMs: number): void {
+    this.#postponed = true;
+    this.#stream.extendDeadline(pausedMs);
+    this.#timer.schedule(nowMs + graceMs);
+  }
+
+  /** Also abandons a stream whose responses are overdue, and stops one that has been idle for long. */
+  #sendDueRenewals(nowMs: number): void {
+    this.#postponed = false;
     const responseDeadlineMs = this.#stream.responseDeadlineMs();
     if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs) {
-      this.#stream.fail('the member stopped responding');
+      this.#stream.abandon('the member stopped responding');
     }
-    this.#times.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
+    this.#schedule.readyDue(nowMs, (lease) => {
+      const unansweredMs = nowMs - (this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs);
+      if (unansweredMs > unansweredPeriodsMax * periodMs(lease.ttlMs)) this.#stream.abandon('a renewal timed out');
+    });
     this.#flush();
     if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();
     this.#scheduleTimer();
@@ -346,7 +350,7 @@ export class Renewer {
     // A small gain is not recorded, so that several add up to a jump.
     if (hasJumped || gainMs <= 0) this.#wallAheadMs = aheadMs;
     if (!hasJumped) return;
-    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#times.scheduleDeadlineCheck(lease);
+    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#deadlines.schedule(lease);
   }
 
   /** Sets the timer for the next renewal, deadline or timeout. */
@@ -356,7 +360,8 @@ export class Renewer {
       if (this.#stream.started) this.#timer.schedule(this.#idleSinceMs + idleTimeoutMs);
       return;
     }
-    const nextMs = Math.min(this.#times.nextMs(), this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY);
+    const responseDeadlineMs = this.#stream.responseDeadlineMs() ?? Number.POSITIVE_INFINITY;
+    const nextMs = Math.min(this.#schedule.nextMs(), this.#deadlines.nextMs(), responseDeadlineMs);
     const nowMs = this.#context.clock.monotonicMs();
     this.#timer.schedule(Math.min(nextMs, nowMs + clockCheckIntervalMs));
   }
@@ -381,8 +386,8 @@ export class Renewer {
     lease.removed = true;
     this.partner?.onRemoved?.(lease);
     if (this.#leases.get(lease.id) === lease) this.#leases.delete(lease.id);
-    this.#ready.delete(lease);
-    this.#times.remove(lease);
+    this.#schedule.remove(lease);
+    this.#deadlines.remove(lease);
     this.#shortestTtl.change(lease.ttlMs, 0);
     if (this.#leases.size > 0 || this.#closed) return;
     this.#idleSinceMs = this.#context.clock.monotonicMs();
@@ -396,31 +401,4 @@ export class Renewer {
     this.#timer.cancel();
     for (const lease of [...this.#leases.values()]) this.#markLost(lease, 'closed');
   }
-}
-
-/**
- * After an outage, most renewals are overdue, and sending them all at once would flood the new member. So when a stream
- * opens, this moves them from `ready` to later times. Leases that are urgent, that a caller waits for, or that are not
- * confirmed stay in `ready`. So does the most urgent of the others, whose renewal shows whether the member responds.
- */
-function spreadMissedRenewals(ready: ReadyQueue, times: RenewalTimes, clock: Clock): void {
-  const nowMs = clock.monotonicMs();
-  let mostUrgent: TrackedLease | undefined;
-  let leastRemainingMs = Number.POSITIVE_INFINITY;
-  for (const lease of ready) {
-    if (!lease.confirmed || lease.awaitedBatch > 0) continue;
-    const remainingMs = lease.remainingMs(clock);
-    const atMs = catchUpMs(lease.dueMs, nowMs, remainingMs, lease.ttlMs);
-    if (remainingMs < leastRemainingMs) {
-      leastRemainingMs = remainingMs;
-      mostUrgent = lease;
-    }
-    if (atMs <= nowMs) continue;
-    ready.delete(lease);
-    // Only this renewal moves. `dueMs` stays, so the later ones keep their times.
-    times.renewAt(lease, atMs);
-  }
-  if (mostUrgent === undefined) return;
-  times.cancelRenewal(mostUrgent);
-  ready.add(mostUrgent);
 }

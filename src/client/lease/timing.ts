@@ -38,18 +38,18 @@ export function firstDueMs(sentMs: number, ttlMs: number, random: number): numbe
   return sentMs + periodMs(ttlMs) * (0.5 + random / 2);
 }
 
-/** When to renew after the renewal sent at `sentMs`: at least half a period later, and whole periods from `dueMs`. */
-export function nextDueMs(dueMs: number, sentMs: number, ttlMs: number): number {
-  return alignToPhase(dueMs, sentMs + periodMs(ttlMs) / 2, periodMs(ttlMs));
+/** When to renew after the one sent at `sentMs`: at least half a period later, and whole periods from `anchorMs`. */
+export function nextDueMs(anchorMs: number, sentMs: number, ttlMs: number): number {
+  return alignToPhase(anchorMs, sentMs + periodMs(ttlMs) / 2, periodMs(ttlMs));
 }
 
 /**
  * When to renew a lease whose renewal was missed while there was no stream: at once if less than a third of its TTL is
  * left, else half-way to its next regular time. This spreads many renewals over half a period, the most urgent first.
  */
-export function catchUpMs(dueMs: number, nowMs: number, remainingMs: number, ttlMs: number): number {
+export function catchUpMs(anchorMs: number, nowMs: number, remainingMs: number, ttlMs: number): number {
   if (remainingMs < periodMs(ttlMs)) return nowMs;
-  return nowMs + (alignToPhase(dueMs, nowMs, periodMs(ttlMs)) - nowMs) / 2;
+  return nowMs + (alignToPhase(anchorMs, nowMs, periodMs(ttlMs)) - nowMs) / 2;
 }
 
 /** How long a stream with renewals in flight may go without a response. `ttlMs` is the shortest TTL of all leases. */
@@ -66,9 +66,9 @@ export function reconnectBackoffMs(failures: number, ttlMs: number, random: numb
   return Math.min(ceilingMs, 50 * 2 ** failures) * (0.5 + random);
 }
 
-/** Returns the first time at or after `fromMs` that is a whole number of periods from `dueMs`. */
-function alignToPhase(dueMs: number, fromMs: number, period: number): number {
-  return dueMs + Math.ceil((fromMs - dueMs) / period) * period;
+/** Returns the first time at or after `fromMs` that is a whole number of periods from `anchorMs`. */
+function alignToPhase(anchorMs: number, fromMs: number, period: number): number {
+  return anchorMs + Math.ceil((fromMs - anchorMs) / period) * period;
 }
 
 function floorToPowerOfTwo(ms: number, maxMs: number): number {

@@ -60,16 +60,13 @@ export class TrackedLease {
   ttlMs = 0;
   /** The TTL minus the safety margin, measured from `#sent`. */
   #safeMs = 0;
-  /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
-  dueMs = 0;
-  /** The rounded times under which `RenewalTimes` holds the next renewal and deadline check; undefined if none. */
+  /** Its regular renewals are due at whole periods from this time, in monotonic ms. */
+  periodAnchorMs = 0;
+  /** The rounded times of its entries in `RenewalSchedule` and `DeadlineChecks`; undefined if it has none. */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
-  /**
-   * Another renewal is required, in this batch or a later one: a caller waits for it, or it fell due while one was in
-   * flight. Else 0.
-   */
-  awaitedBatch = 0;
+  /** See `requireRenewal`. */
+  #requiredBatch: number | undefined;
   /** The lease is no longer renewed: it was lost, or its last listener has left. */
   removed = false;
 
@@ -93,6 +90,20 @@ export class TrackedLease {
   /** The latest successful response. */
   get response(): Renewed | undefined {
     return this.confirmed ? { id: this.id, ttlMs: this.ttlMs } : undefined;
+  }
+
+  get requiresRenewal(): boolean {
+    return this.#requiredBatch !== undefined;
+  }
+
+  /** Notes that it needs a renewal that has not been sent yet: one in `nextBatch`, or in a later batch. */
+  requireRenewal(nextBatch: number): void {
+    this.#requiredBatch = nextBatch;
+  }
+
+  /** Ends `requiresRenewal` if the batch of this response is recent enough. */
+  noteResponse(batch: RenewalBatch): void {
+    if (this.#requiredBatch !== undefined && batch.number >= this.#requiredBatch) this.#requiredBatch = undefined;
   }
 
   /** Extends the safe deadline after a successful grant or renewal that was sent at `sent`. */
