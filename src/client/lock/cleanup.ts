@@ -29,7 +29,7 @@ export interface Removal {
   readonly lastValue?: Uint8Array | undefined;
   /** An unanswered request to create the key may still arrive. */
   readonly createInDoubt: boolean;
-  /** A reference to the session that owns the key's lease. It is released after the first attempt to delete the key. */
+  /** A reference to the session that owns the key's lease. `remove` takes it over, and releases it. */
   readonly handle: SessionHandle;
 }
 
@@ -114,6 +114,8 @@ export class Cleanup {
     const { clock, closed } = this.#context;
     const { handle } = removal;
     handle.discard();
+    // Releasing the last reference revokes the lease, in a call that is not repeated. If the session is lost, the
+    // cluster is probably out of reach, and that call would fail. So `#finish` then releases it, after the retries.
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
     const shouldRetry = (error: unknown): boolean =>
@@ -128,7 +130,7 @@ export class Cleanup {
     await this.#finish(removal, {});
   }
 
-  /** Runs once the key is deleted, or the retries have ended. */
+  /** Runs once the key is deleted, or the retries have ended. Releases the session, unless `#retry` has done so. */
   async #finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
     if (removal.createInDoubt) {

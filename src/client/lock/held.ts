@@ -1,27 +1,23 @@
 /**
- * An acquired lock, from its acquisition until its key is deleted. It *ends* once, in one of four ways, and `#end` then
- * aborts its signal:
+ * An acquired lock, from its acquisition until its key is deleted. That takes two steps.
  *
- * | End                                   | Reported by          | Code of `#loss` | `release`             |
- * |---------------------------------------|----------------------|-----------------|-----------------------|
- * | The holder releases it.               | `release`            | No loss         | Resolves              |
- * | Its session's lease is lost.          | The session's signal | `lease_lost`    | Rejects with the loss |
- * | Someone else deletes its key.         | A watch on the key   | `not_held`      | Rejects with the loss |
- * | It is held for longer than `maxHold`. | A timer              | `not_held`      | Rejects with the loss |
+ * First the lock *ends*, which aborts its signal. It ends once, in one of four ways:
  *
- * The holder calls `release` even after a loss, because the key may still exist and the session is still in use. Only
- * after `maxHold` does the client call it for the holder. The first call goes to `#releaseHeld` or `#releaseLost`.
- * Later ones return its result, unless the request of `#releaseHeld` has failed: `#retryRelease` then sends another.
+ * | End                                   | Reported by          | `release`                 |
+ * |---------------------------------------|----------------------|---------------------------|
+ * | The holder releases it.               | `release`            | Resolves                  |
+ * | Its session's lease is lost.          | The session's signal | Rejects with `lease_lost` |
+ * | Someone else deletes its key.         | A watch on the key   | Rejects with `not_held`   |
+ * | It is held for longer than `maxHold`. | `MaxHold`            | Rejects with `not_held`   |
  *
- * Some internal methods serve callers with needs of their own. Whoever acquires the lock starts `maxHold`, because a
- * job counts it only from the start of its run. Partitions use `interrupt`, which aborts the signal without ending the
- * lock. `leasectl lock` uses `countEndAsLoss` and `recordLoss`, and `exceedMaxHold` once it has stopped a command.
+ * Then `#beginRelease` deletes the key. The holder calls `release` even after a loss, because the key may still exist
+ * and the session is still in use. Only after `maxHold` does the client begin the release for the holder.
  *
  * After a pause of the process, timers fire late, and the holder could act on a lock that has passed on. So whatever
  * tells the holder about the lock first reads the clocks (`checkForLoss`).
  */
 
-import { checkOnRead, onAbort, unlessAborted } from '../abort.ts';
+import { checkOnRead, onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { type Clock, elapsedMs, type Instant, readClocks, type Timer } from '../clock.ts';
 import { channels, type LockLossMessage, type LockMessage } from '../diagnostics.ts';
@@ -34,7 +30,9 @@ import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
 import { type KeyDeletion, watchForDeletion } from '../watch/deletion.ts';
 import type { Subscription } from '../watch/subscription.ts';
-import type { AcquiredKey, QueueParts } from './queue.ts';
+import type { AcquiredKey } from './candidate-key.ts';
+import { MaxHold } from './max-hold.ts';
+import type { QueueParts } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
 
@@ -47,12 +45,24 @@ interface HoldOptions {
   readonly lock?: LockMessage;
 }
 
-/** The running limit of `maxHold`. */
-interface MaxHold {
-  readonly ms: number;
-  readonly start: Instant;
-  readonly timer: Timer;
+interface Loss {
+  readonly type: 'lost';
+  readonly error: LeaseError;
+  /** The lock was lost because the client was closed. */
+  readonly isByClose: boolean;
+  /** The limit of `maxHold`, if exceeding it is the cause. */
+  readonly exceededMs: number | undefined;
 }
+
+type State =
+  | { readonly type: 'held' }
+  | { readonly type: 'released' }
+  /** The holder has released it, and the response showed that someone else had deleted the key before. */
+  | { readonly type: 'releasedTooLate'; readonly error: LeaseError }
+  | Loss;
+
+const heldState: State = { type: 'held' };
+const releasedState: State = { type: 'released' };
 
 /** How long the release after `maxHold` waits for the deletion, which then continues in the background. */
 const exceededRemovalMsMax = 1_000;
@@ -76,16 +86,7 @@ export class Held implements AsyncDisposable {
   /** Only for the diagnostics channel `hold`, and undefined if that had no subscriber. */
   readonly #acquiredAt: Instant | undefined;
 
-  // How the lock has ended.
-  /** Undefined while the lock is held. `#endError` turns `'released'` into an error only when one is needed. */
-  #endReason: LeaseError | 'released' | undefined;
-  /** The same error as `#endReason` if the lock was lost, and otherwise undefined. */
-  #loss: LeaseError | undefined;
-  /** The lock was lost because the client was closed. `release` then rejects with `closed`. */
-  #wasHeldAtClose = false;
-  /** See `countEndAsLoss`. */
-  #endCountsAsLoss = false;
-  #deletionCause: DeletionCause | undefined;
+  #state = heldState;
   /** Controls `signal`. Created on first use. */
   #abort: AbortController | undefined;
 
@@ -96,19 +97,16 @@ export class Held implements AsyncDisposable {
   #watch: Subscription | undefined;
   /** With the client option `maxBlocked`, a worker thread watches the key too (lease/thread). This ends its watch. */
   readonly #stopThreadWatch: (() => void) | undefined;
-
-  // The option `maxHold`.
   #maxHold: MaxHold | undefined;
-  /** Aborts when `maxHold` is exceeded, which ends the wait for the callback. */
-  #callbackWait: AbortController | undefined;
-  /** The limit, if exceeding it is what ended the lock. */
-  #exceededMs: number | undefined;
 
-  // The release.
-  /** What `release` has returned, and returns again unless `#releaseFailed` is set. */
-  #releaseResult: Promise<void> | undefined;
-  /** The last request to delete the key failed. */
-  #releaseFailed = false;
+  /** The result of the release, once that has begun. */
+  #release: Promise<void> | undefined;
+  /** The last request to delete the key has failed, so `release` may send another. */
+  #canRetryRelease = false;
+
+  // Only for `leasectl`.
+  #deletionCause: DeletionCause | undefined;
+  #endCountsAsLoss = false;
 
   /** @internal Use `client.lock`. */
   constructor(parts: QueueParts, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
@@ -122,7 +120,7 @@ export class Held implements AsyncDisposable {
     const { session } = acquired.handle;
     // If the lease is already lost, this ends the lock at once, and no watch is needed.
     this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
-    if (this.#endReason !== undefined) return;
+    if (this.#state.type !== 'held') return;
     this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
     if (watchDelayMs === undefined) this.#watchKey();
     else this.#watchTimer = parts.context.clock.after(watchDelayMs, () => this.#watchKey());
@@ -151,26 +149,16 @@ export class Held implements AsyncDisposable {
     return this.acquired.revision;
   }
 
-  /** @internal Whether `maxHold` is what ended the lock. */
-  get hasExceededMaxHold(): boolean {
-    return this.#exceededMs !== undefined;
-  }
-
   /** @internal Why it was lost; undefined if it is held or was released. */
   get loss(): LeaseError | undefined {
     this.checkForLoss();
-    return this.#loss;
-  }
-
-  /** @internal Why the lock's key was deleted, if a delete event reported that. `leasectl lock` shows it. */
-  get deletionCause(): DeletionCause | undefined {
-    return this.#deletionCause;
+    return this.#state.type === 'lost' ? this.#state.error : undefined;
   }
 
   /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
   held(): boolean {
     this.checkForLoss();
-    return this.#endReason === undefined && this.acquired.handle.session.held();
+    return this.#state.type === 'held' && this.acquired.handle.session.held();
   }
 
   /**
@@ -197,22 +185,14 @@ export class Held implements AsyncDisposable {
    * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
-    if (this.#releaseFailed) this.#releaseResult = this.#retryRelease(settings);
-    // If `maxHold` has passed unnoticed, this check runs `exceedMaxHold`. That stops the limit and calls this method
-    // again. The inner call finds no limit, makes the release and sets `#releaseResult`, which the outer one returns.
+    if (this.#canRetryRelease) this.#release = this.#retryRelease(settings);
     this.checkForLoss();
-    this.stopMaxHold();
-    if (this.#releaseResult !== undefined) return this.#releaseResult;
-    // The release aborts the signal at once, and a listener may call this method again. So the result is stored first.
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#releaseResult = promise;
-    resolve(this.held() ? this.#releaseHeld(settings) : this.#releaseLost());
-    return this.#releaseResult;
+    return this.#beginRelease(settings);
   }
 
   /** Like `release`, but never rejects, so that it cannot mask an error from the enclosing block. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await (this.#releaseResult ?? this.release()).catch(() => {});
+    await (this.#release ?? this.release()).catch(() => {});
   }
 
   /**
@@ -227,50 +207,184 @@ export class Held implements AsyncDisposable {
       await this[Symbol.asyncDispose]();
       throw error;
     }
-    await (this.#releaseResult ?? this.release()).catch((cause: LeaseError) => {
-      // `release` rejects for two reasons. If its request has failed, the lock was held to the end, and the deletion is
-      // retried in the background, so the call succeeds. Otherwise the lock was lost.
-      if (!this.#releaseFailed) throw lostDuringCallbackError(this.#loss ?? cause);
-    });
+    // If only the request fails, the lock was held to the end, and the deletion is retried in the background.
+    await (this.#release ?? this.release()).catch(() => {});
+    const state = this.#state;
+    if (state.type === 'lost' || state.type === 'releasedTooLate') throw lostDuringCallbackError(state.error);
     return result;
   }
 
-  /** @internal Starts the limit of `maxHold`: unless it is stopped, `exceedMaxHold` runs after `ms`. */
+  // Noticing the end.
+
+  /** @internal Throws if the lock is no longer held. */
+  protected check(): void {
+    if (!this.held()) throw notHeldError(this.#state);
+  }
+
+  /** @internal The signal that aborts when the lock is no longer held. `Term` builds its own `signal` from it. */
+  protected lossSignal(): AbortSignal {
+    this.checkForLoss();
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController();
+      if (this.#state.type !== 'held') this.#abort.abort(notHeldError(this.#state));
+      checkOnRead(this.#abort.signal, () => this.checkForLoss());
+    }
+    return this.#abort.signal;
+  }
+
+  /** @internal Ends the lock if the clocks show that the lease has timed out, or that `maxHold` has passed. */
+  protected checkForLoss(): void {
+    // Reading the session's signal checks the deadline. The listener on that signal may not have run yet.
+    const signal = this.#state.type === 'held' ? this.acquired.handle.session.signal : undefined;
+    if (signal?.aborted === true) this.#lose('lease', lostError(signal));
+    this.#maxHold?.check();
+  }
+
+  /** Notices when the key is deleted by an operator or another client, including before this call. */
+  #watchKey(): void {
+    this.#watchTimer = undefined;
+    this.checkForLoss();
+    if (this.#state.type !== 'held') return;
+    this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (deletion) => this.#onDeleted(deletion));
+  }
+
+  #onDeleted({ cause, unlockedBy }: KeyDeletion): void {
+    this.#deletionCause = cause;
+    // If the lease expired during a pause, this event can arrive before the lease's timer fires. The lease's error
+    // names the pause and its remedy, so that error takes precedence.
+    this.checkForLoss();
+    if (cause === 'expired' || cause === 'revoked') this.#lose('lease', keyDeletedError());
+    else this.#lose('deleted', unlockedBy === undefined ? keyDeletedError() : unlockedError(unlockedBy));
+  }
+
+  /** Has no effect if the lock has already ended. */
+  #lose(cause: LockLossMessage['cause'], error: LeaseError, exceededMs?: number): void {
+    if (this.#state.type !== 'held') return;
+    const isByClose = this.parts.context.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
+    this.#end({ type: 'lost', error, isByClose, exceededMs });
+    this.#publishLoss(cause, error);
+  }
+
+  #end(state: State): void {
+    if (this.#state.type !== 'held') return;
+    this.#state = state;
+    this.#unsubscribe();
+    this.#watchTimer?.cancel();
+    this.#stopThreadWatch?.();
+    this.#watch?.close();
+    this.#abort?.abort(notHeldError(state));
+    if (this.#lock === undefined || this.#acquiredAt === undefined) return;
+    const duration = elapsedMs(this.parts.context.clock, this.#acquiredAt);
+    channels.hold.publish({ ...this.#lock, token: this.token, duration });
+  }
+
+  #publishLoss(cause: LockLossMessage['cause'], error: LeaseError): void {
+    if (this.#lock === undefined || !channels.loss.hasSubscribers) return;
+    channels.loss.publish({ ...this.#lock, token: this.token, cause, error });
+  }
+
+  // Deleting the key.
+
+  /** Only the first call has an effect. Later ones return the same result. */
+  #beginRelease(settings: CallSettings): Promise<void> {
+    if (this.#release !== undefined) return this.#release;
+    this.stopMaxHold();
+    // `#releaseHeld` aborts the signal at once, and a listener may call `release`. So the result is stored first.
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#release = promise;
+    resolve(this.#state.type === 'lost' ? this.#releaseLost(this.#state) : this.#releaseHeld(settings));
+    return promise;
+  }
+
+  async #releaseHeld(settings: CallSettings): Promise<void> {
+    const { context, cleanup } = this.parts;
+    const start = readClocks(context.clock);
+    const { remaining } = this.acquired.handle.session.lease;
+    this.#end(releasedState);
+    const removal = this.#endCountsAsLoss ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
+    const keyExisted = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
+    // A missing key means that another client deleted it, unless the release took so long that the lease may have
+    // expired meanwhile. The work had finished by then, so that is no error.
+    if (keyExisted || elapsedMs(context.clock, start) >= remaining) return;
+    const error = keyDeletedError();
+    this.#state = { type: 'releasedTooLate', error };
+    this.#publishLoss('deleted', error);
+    throw error;
+  }
+
+  /** Deletes the key, in case it still exists, and rejects with the reason for the loss. */
+  async #releaseLost({ error, isByClose, exceededMs }: Loss): Promise<never> {
+    const { context, cleanup } = this.parts;
+    const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
+    // Only after `maxHold` is the deletion worth a wait. Otherwise the key is gone, or the cluster is out of reach.
+    if (exceededMs !== undefined) await withinMs(context.clock, exceededRemovalMsMax, removal);
+    throw isByClose ? releaseAfterCloseError(error) : error;
+  }
+
+  async #retryRelease(settings: CallSettings): Promise<void> {
+    this.#canRetryRelease = false;
+    await this.parts.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
+  }
+
+  #failRelease(error: unknown): never {
+    this.#canRetryRelease = true;
+    throw error;
+  }
+
+  /**
+   * A lost lock's key may still exist, and this client then deletes it. In the history, that would look like an
+   * ordinary release. So the client first writes this value, from which `leasectl why` learns of the loss. Undefined if
+   * no such value is needed.
+   */
+  #lostValue(): Uint8Array | undefined {
+    const maxHoldMs = this.#state.type === 'lost' ? this.#state.exceededMs : undefined;
+    if (maxHoldMs !== undefined) return encodeIdentity({ ...this.#identity, maxHoldMs });
+    const isLost = this.#endCountsAsLoss || this.acquired.handle.session.lease.lost === 'unreachable';
+    return isLost && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
+  }
+
+  // The option `maxHold`. Whoever acquires the lock starts it, because a job counts it only from the start of its run.
+
+  /** @internal */
   startMaxHold(ms: number): void {
-    const { clock } = this.parts.context;
-    const timer = clock.after(ms, () => this.exceedMaxHold(ms), 'background');
-    this.#maxHold = { ms, start: readClocks(clock), timer };
-    this.#callbackWait = new AbortController();
+    this.#maxHold = new MaxHold(this.parts.context.clock, ms, () => this.exceedMaxHold(ms));
   }
 
   /** @internal */
   stopMaxHold(): void {
-    this.#maxHold?.timer.cancel();
-    this.#maxHold = undefined;
+    this.#maxHold?.stop();
   }
 
-  /** @internal Aborts the signal and deletes the key, because the lock was held for longer than `ms`. */
+  /** @internal Runs `work`, but rejects without waiting for it once `maxHold` is exceeded. */
+  withinMaxHold<T>(work: () => T | Promise<T>): T | Promise<T> {
+    return this.#maxHold === undefined ? work() : this.#maxHold.waitFor(work());
+  }
+
+  /** @internal Ends the lock and deletes its key, because it was held for longer than `ms`. */
   exceedMaxHold(ms: number): void {
     this.stopMaxHold();
-    if (this.#endReason === undefined) {
-      this.#exceededMs = ms;
-      this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
-    }
+    this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`), ms);
     // A lock that was already lost is released too. Its callback may hang and never release it, and its session would
     // then stay in use for ever.
-    void this[Symbol.asyncDispose]();
-    this.#callbackWait?.abort(lostDuringCallbackError(this.#endError()));
+    this.#beginRelease({}).catch(() => {});
+    this.#maxHold?.stopWaiting(lostDuringCallbackError(notHeldError(this.#state)));
   }
 
-  /** @internal Runs `work`, but rejects without waiting for it once the maximum hold time is exceeded. */
-  withinMaxHold<T>(work: () => T | Promise<T>): T | Promise<T> {
-    const signal = this.#callbackWait?.signal;
-    return signal === undefined ? work() : unlessAborted(Promise.resolve(work()), signal);
+  /** @internal Whether `maxHold` is what ended the lock. */
+  get hasExceededMaxHold(): boolean {
+    return this.#state.type === 'lost' && this.#state.exceededMs !== undefined;
   }
+
+  // For partitions and `leasectl`.
 
   /** @internal Aborts the signal, to tell the callback of a partition to stop. The lock is still held. */
   interrupt(reason: unknown): void {
     if (!this.lossSignal().aborted) this.#abort?.abort(reason);
+  }
+
+  /** @internal Why the lock's key was deleted, if a delete event reported that. `leasectl lock` shows it. */
+  get deletionCause(): DeletionCause | undefined {
+    return this.#deletionCause;
   }
 
   /**
@@ -293,131 +407,14 @@ export class Held implements AsyncDisposable {
       await this.parts.cleanup.delete({ ...this.acquired, lastValue }, settings).catch(() => {});
     }
   }
-
-  /** @internal Throws if the lock is no longer held. */
-  protected check(): void {
-    if (!this.held()) throw this.#endError();
-  }
-
-  /** @internal The signal that aborts when the lock is no longer held. `Term` builds its own `signal` from it. */
-  protected lossSignal(): AbortSignal {
-    this.checkForLoss();
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController();
-      if (this.#endReason !== undefined) this.#abort.abort(this.#endError());
-      checkOnRead(this.#abort.signal, () => this.checkForLoss());
-    }
-    return this.#abort.signal;
-  }
-
-  /** @internal Ends the lock if the clocks show that the lease has timed out, or that `maxHold` has passed. */
-  protected checkForLoss(): void {
-    // Reading the session's signal checks the deadline. The listener on that signal may not have run yet.
-    const signal = this.#endReason === undefined ? this.acquired.handle.session.signal : undefined;
-    if (signal?.aborted === true) this.#lose('lease', lostError(signal));
-    const maxHold = this.#maxHold;
-    if (maxHold !== undefined && elapsedMs(this.parts.context.clock, maxHold.start) >= maxHold.ms) {
-      this.exceedMaxHold(maxHold.ms);
-    }
-  }
-
-  /** Returns why the lock has ended. Call it only after the end, because it takes any other state for a release. */
-  #endError(): LeaseError {
-    if (!(this.#endReason instanceof LeaseError)) this.#endReason = new LeaseError('not_held', 'the lock was released');
-    return this.#endReason;
-  }
-
-  #end(reason: LeaseError | 'released'): void {
-    if (this.#endReason !== undefined) return;
-    this.#endReason = reason;
-    this.#unsubscribe();
-    this.#watchTimer?.cancel();
-    this.#stopThreadWatch?.();
-    this.#watch?.close();
-    this.#abort?.abort(this.#endError());
-    if (this.#lock === undefined || this.#acquiredAt === undefined) return;
-    const duration = elapsedMs(this.parts.context.clock, this.#acquiredAt);
-    channels.hold.publish({ ...this.#lock, token: this.token, duration });
-  }
-
-  #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
-    if (this.#endReason !== undefined) return;
-    this.#loss = error;
-    this.#wasHeldAtClose = this.parts.context.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
-    this.#end(error);
-    this.#publishLoss(cause, error);
-  }
-
-  #publishLoss(cause: LockLossMessage['cause'], error: LeaseError): void {
-    if (this.#lock === undefined || !channels.loss.hasSubscribers) return;
-    channels.loss.publish({ ...this.#lock, token: this.token, cause, error });
-  }
-
-  /**
-   * A lost lock's key may still exist, and this client then deletes it. In the history, that would look like an
-   * ordinary release. So the client first writes this value, from which `leasectl why` learns of the loss. Undefined if
-   * no such value is needed.
-   */
-  #lostValue(): Uint8Array | undefined {
-    if (this.#exceededMs !== undefined) return encodeIdentity({ ...this.#identity, maxHoldMs: this.#exceededMs });
-    const isLost = this.#endCountsAsLoss || this.acquired.handle.session.lease.lost === 'unreachable';
-    return isLost && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
-  }
-
-  async #releaseHeld(settings: CallSettings): Promise<void> {
-    const { context, cleanup } = this.parts;
-    const start = readClocks(context.clock);
-    const { remaining } = this.acquired.handle.session.lease;
-    this.#end('released');
-    const removal = this.#endCountsAsLoss ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
-    const keyExisted = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
-    // A missing key means that another client deleted it, unless the release took so long that the lease may have
-    // expired meanwhile. The work had finished by then, so that is no error.
-    if (keyExisted || elapsedMs(context.clock, start) >= remaining) return;
-    const error = keyDeletedError();
-    this.#publishLoss('deleted', error);
-    throw error;
-  }
-
-  /** Deletes the key, in case it still exists, and rejects with the reason for the loss. */
-  async #releaseLost(): Promise<never> {
-    const { context, cleanup } = this.parts;
-    const loss = this.#endError();
-    const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
-    // Only after `maxHold` is the deletion worth a wait. Otherwise the key is gone, or the cluster is out of reach.
-    if (this.hasExceededMaxHold) await withinMs(context.clock, exceededRemovalMsMax, removal);
-    throw this.#wasHeldAtClose ? releaseAfterCloseError(loss) : loss;
-  }
-
-  async #retryRelease(settings: CallSettings): Promise<void> {
-    this.#releaseFailed = false;
-    await this.parts.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
-  }
-
-  #failRelease(error: unknown): never {
-    this.#releaseFailed = true;
-    throw error;
-  }
-
-  /** Notices when the key is deleted by an operator or another client, including before this call. */
-  #watchKey(): void {
-    this.#watchTimer = undefined;
-    this.checkForLoss();
-    if (this.#endReason !== undefined) return;
-    this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (deletion) => this.#onDeleted(deletion));
-  }
-
-  #onDeleted({ cause, unlockedBy }: KeyDeletion): void {
-    this.#deletionCause = cause;
-    // If the lease expired during a pause, this event can arrive before the lease's timer fires. The lease's error
-    // names the pause and its remedy, so that error takes precedence.
-    this.checkForLoss();
-    if (cause === 'expired' || cause === 'revoked') this.#lose('lease', keyDeletedError());
-    else this.#lose('deleted', unlockedBy === undefined ? keyDeletedError() : unlockedError(unlockedBy));
-  }
 }
 
 checkMethods(Held.prototype, ['await held.release(settings?)']);
+
+/** Why a lock that has ended is not held. */
+function notHeldError(state: State): LeaseError {
+  return state.type === 'lost' ? state.error : new LeaseError('not_held', 'the lock was released');
+}
 
 function keyDeletedError(): LeaseError {
   return new LeaseError('not_held', 'the lock key was deleted by another client, or lost in a recovery of the cluster');

@@ -5,8 +5,8 @@ import { escapeControls } from '../listing/escape.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { hasPrefix, withoutNamespace } from '../values.ts';
 import { type CallbackScope, enclosingScopes } from './callback-scope.ts';
+import type { KnownKeys } from './known-keys.ts';
 import { exclusive } from './mode.ts';
-import type { QueueMonitor } from './queue-monitor.ts';
 import { isDirectlyUnder, type QueueKey, tagRange } from './queue-txns.ts';
 
 /** A callback may start a request without awaiting it. It has this long to finish before the request is rejected. */
@@ -29,12 +29,12 @@ export class OwnLockWaits {
   }
 
   /** Must be called in the asynchronous context of the request. Returns undefined if no such callback made it. */
-  open(queueKey: QueueKey, monitor: QueueMonitor, reject: (reason: string) => void): OwnLockWait | undefined {
+  open(queueKey: QueueKey, known: KnownKeys, reject: (reason: string) => void): OwnLockWait | undefined {
     const scopes = enclosingScopes().filter(({ key }) => isDirectlyUnder(queueKey.queue, key));
     if (scopes.length === 0) return undefined;
     this.#waits.add(scopes);
     const explain = (): string | undefined => {
-      const blocker = this.#findBlocker(queueKey, scopes, monitor);
+      const blocker = this.#findBlocker(queueKey, scopes, known);
       return blocker && this.#describe(blocker);
     };
     const rejectIfBlocked = (): void => {
@@ -49,11 +49,11 @@ export class OwnLockWaits {
     return { explain, close };
   }
 
-  #findBlocker(queueKey: QueueKey, scopes: readonly CallbackScope[], monitor: QueueMonitor): CallbackScope | undefined {
+  #findBlocker(queueKey: QueueKey, scopes: readonly CallbackScope[], known: KnownKeys): CallbackScope | undefined {
     const { queue, mode } = queueKey;
     // Another client's callback counts only if its key was read, which shows that it uses the same cluster.
     const isHolding = (scope: CallbackScope): boolean =>
-      (scope.context === this.#context || monitor.isAtFront(scope.key)) && scope.isHolding();
+      (scope.context === this.#context || known.isAtFront(scope.key)) && scope.isHolding();
     const hasOwnMode = ({ key }: CallbackScope): boolean =>
       mode !== exclusive && isDirectlyUnder(queue, key) && hasPrefix(key, tagRange(queue, mode.tag).key);
     const holding = scopes.filter(isHolding);
@@ -62,7 +62,7 @@ export class OwnLockWaits {
     // The request could share the lock with its callback, unless a request of another mode has queued between them,
     // or every slot belongs to a callback that waits for one more.
     const slots = new Set([...this.#waits].flat().filter((scope) => isHolding(scope) && hasOwnMode(scope))).size;
-    return slots >= mode.capacity || monitor.predecessors(queueKey).otherMode !== undefined ? holding[0] : undefined;
+    return slots >= mode.capacity || known.hasOtherModeAhead(queueKey) ? holding[0] : undefined;
   }
 
   #describe({ key }: CallbackScope): string {

@@ -23,7 +23,7 @@ import { type Guard, keyHas } from '../kv/guard.ts';
 import { decodeUtf8 } from '../listing/text.ts';
 import { concatBytes, hasPrefix, type KeyLike, keyId, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
-import { exclusive, type Mode, semaphoreTag } from './mode.ts';
+import { exclusive, type Mode, parseMode, semaphoreTag } from './mode.ts';
 
 type Range = RequestOf<'range'>;
 type Txn = RequestOf<'txn'>;
@@ -108,62 +108,78 @@ export interface Revisions {
  * When `enterTxn` writes the candidate's key. No condition is needed for safety, because the order of the keys decides
  * who holds the lock, and different limits exclude each other like different modes (mode.ts).
  *
- * | Condition      | Used                               | Enters unless there is a key of               | Counts keys |
- * |----------------|------------------------------------|-----------------------------------------------|-------------|
- * | `ifFree`       | For a try, which does not wait     | Another mode; for an exclusive lock, any mode | Yes         |
- * | `ifSameLimit`  | For a request that waits           | Another limit, if it is a semaphore           | Yes         |
- * | `behindWaiter` | If the client already has a waiter | Another limit, if it is a semaphore           | No          |
- * | `always`       | After the result `undecided`       | -                                             | Yes         |
- *
- * The counts can prove that the candidate holds the lock at once, which is unlikely behind a waiter. A transaction
- * cannot compare them, so even `ifFree` enters a full semaphore.
+ * - `ifFree`, for a try: unless there is a key of another mode, or for an exclusive lock, any key. A transaction cannot
+ *   compare counts, so this enters even a full semaphore.
+ * - `ifSameLimit`, for a request that waits: unless it is a semaphore, and there is a key with another limit.
+ * - `always`, after the result `undecided`.
  */
-export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'behindWaiter' | 'always';
+export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'always';
+
+export interface EntryPlan {
+  readonly when: EntryCondition;
+  /** Whether it counts the queue's keys. That costs the member time, but can prove that the lock is held at once. */
+  readonly shouldCount: boolean;
+}
+
+/** The candidate's key exists. */
+export interface Entered extends Revisions {
+  /** `holding` if the response proves that it holds the lock. If it is `queued`, only a read of the queue can tell. */
+  readonly type: 'holding' | 'queued';
+}
 
 /** The result of `enterTxn`. */
 export type Entry =
-  /** The key exists, and the response proves that it holds the lock. */
-  | (Revisions & { readonly type: 'holding' })
-  /** The key exists. Only a read of the queue shows whether it holds the lock. */
-  | (Revisions & { readonly type: 'queued' })
+  | Entered
   /** No key was written, because another candidate is in the way. */
   | { readonly type: 'taken' }
   /** No key was written. The first key of each range in the way is no candidate, but a later one may be. */
   | { readonly type: 'undecided' };
 
-/** The ranges that must be empty for the candidate to enter. */
-function excludingRanges(candidate: QueueKey, when: EntryCondition): readonly WireRange[] {
-  if (when === 'always') return [];
-  if (when === 'ifSameLimit' || when === 'behindWaiter') return otherLimitRanges(candidate);
-  return candidate.mode === exclusive ? [candidate.queue] : otherModeRanges(candidate);
-}
-
-function countedRanges({ queue, mode }: QueueKey): readonly WireRange[] {
-  return mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
-}
-
 /**
- * Builds the idempotent transaction that enters the queue. `parseEntry` relies on the order of its responses:
+ * Builds the idempotent transaction that enters the queue. Its responses are:
  *
- * - On success: the put, the number of all keys in the range, and the number of those with the candidate's tag. An
- *   exclusive lock has only the first count, and `behindWaiter` has neither.
+ * - On success: the put, and then any counts.
  * - On failure: the candidate's own key, and then the first key of each range that may be in the way.
  */
-export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: EntryCondition): Txn {
+export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, plan: EntryPlan): Txn {
   const { key } = candidate;
-  const excluding = excludingRanges(candidate, when);
-  const counted = when === 'behindWaiter' ? [] : countedRanges(candidate);
-  // The keys of another limit come first, so that `parseEntry` reports that conflict whatever else is in the way.
-  const sampled = when === 'ifFree' ? [...otherLimitRanges(candidate), ...excluding] : excluding;
+  const { mustBeEmpty, readOnFailure } = conditionRanges(candidate, plan.when);
+  const counted = plan.shouldCount ? countedRanges(candidate) : [];
   return {
     // A compare on a range must hold for every key in it, so a create revision of 0 means that the range is empty.
-    compare: [{ key }, ...excluding].map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
+    compare: [{ key }, ...mustBeEmpty].map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
     success: [
       { requestPut: { key, value, lease } },
       ...counted.map((range) => toRangeOp({ ...range, countOnly: true })),
     ],
-    failure: [{ key }, ...sampled.map((range) => ({ ...range, limit: 1n }))].map(toRangeOp),
+    failure: [{ key }, ...readOnFailure.map((range) => ({ ...range, limit: 1n }))].map(toRangeOp),
   };
+}
+
+interface ConditionRanges {
+  readonly mustBeEmpty: readonly WireRange[];
+  readonly readOnFailure: readonly WireRange[];
+}
+
+function conditionRanges(candidate: QueueKey, when: EntryCondition): ConditionRanges {
+  switch (when) {
+    case 'ifFree': {
+      const mustBeEmpty = candidate.mode === exclusive ? [candidate.queue] : otherModeRanges(candidate);
+      // Another limit is an error. Its ranges are read separately, so that a key of a third mode cannot hide it.
+      return { mustBeEmpty, readOnFailure: [...otherLimitRanges(candidate), ...mustBeEmpty] };
+    }
+    case 'ifSameLimit': {
+      const otherLimits = otherLimitRanges(candidate);
+      return { mustBeEmpty: otherLimits, readOnFailure: otherLimits };
+    }
+    case 'always':
+      return { mustBeEmpty: [], readOnFailure: [] };
+  }
+}
+
+/** The whole queue, and then the keys with the candidate's mode. For an exclusive lock, these are the same. */
+function countedRanges({ queue, mode }: QueueKey): readonly WireRange[] {
+  return mode === exclusive ? [queue] : [queue, tagRange(queue, mode.tag)];
 }
 
 export function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
@@ -180,21 +196,26 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
   // If the candidate's own key exists, an earlier attempt has written it, and its response was lost.
   const own = firstKv(response, 0);
   if (own !== undefined) return { type: 'queued', token: own.createRevision, modRevision: own.modRevision, revision };
-  const { queue, mode } = candidate;
   const found = response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
-  const other = found.find((kv) => isCandidate(queue, kv));
-  if (other === undefined) return { type: 'undecided' };
-  // A semaphore samples no key with its own tag, so another semaphore's key has another limit.
-  const isSemaphore = hasPrefix(other.key, tagRange(queue, semaphoreTag).key);
-  if (isSemaphore && mode.tag.startsWith(semaphoreTag)) throw limitConflictError(candidate, other.key);
-  return { type: 'taken' };
+  const others = found.filter((kv) => isCandidate(candidate.queue, kv));
+  const conflict = others.find(({ key }) => hasOtherLimit(candidate, key));
+  if (conflict !== undefined) throw limitConflictError(candidate, conflict.key);
+  return { type: others.length > 0 ? 'taken' : 'undecided' };
 }
 
 /** Whether the counts of `enterTxn` show that all keys under the name have this mode, and can hold it together. */
-function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
-  // `count` is that of the keys with this mode, which for an exclusive lock are all. Without counts, nothing is proved.
-  const [total, count = total] = responses.slice(1).map(({ responseRange }) => Number(responseRange?.count));
-  return count !== undefined && count === total && count <= capacity;
+function allFit(mode: Mode, { responses: [_put, all, withTag] }: TxnResponse): boolean {
+  if (all === undefined) return false;
+  const { capacity } = mode;
+  const total = Number(all.responseRange?.count);
+  const count = mode === exclusive ? total : Number(withTag?.responseRange?.count);
+  return count === total && count <= capacity;
+}
+
+/** Whether the candidate and the other key belong to semaphores with different limits. */
+function hasOtherLimit({ queue, mode }: QueueKey, other: Uint8Array): boolean {
+  const otherTag = parseMode(other.subarray(queue.key.length)).tag;
+  return mode.tag.startsWith(semaphoreTag) && otherTag.startsWith(semaphoreTag) && otherTag !== mode.tag;
 }
 
 function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {

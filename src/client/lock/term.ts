@@ -12,8 +12,9 @@ import type { CallSettings } from '../transport/calls.ts';
 import { waitWithLimit } from '../transport/wait-limit.ts';
 import { toBytes, type ValueLike } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
+import type { AcquiredKey } from './candidate-key.ts';
 import { Held } from './held.ts';
-import type { AcquiredKey, QueueParts } from './queue.ts';
+import type { QueueParts } from './queue.ts';
 import { firstKv, heldCompares } from './queue-txns.ts';
 
 /** Maximum attempts to proclaim, as an operator may write to the key meanwhile. */

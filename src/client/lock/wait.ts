@@ -80,6 +80,17 @@ export class Wait {
     return fails === 'always' || (fails === 'ifUnreached' && !this.#context.calls.hasReachedCluster);
   }
 
+  /** Runs `work`. A timeout meanwhile gives this reason, unless an earlier failure has provided one. */
+  async whileBlockedBy(reason: () => string, work: () => Promise<void>): Promise<void> {
+    const earlier = this.blockedBy;
+    this.blockedBy = earlier ?? reason;
+    try {
+      await work();
+    } finally {
+      this.blockedBy = earlier;
+    }
+  }
+
   /** Repeats `action` after retryable errors until `signal` aborts, and then rejects with its reason. */
   async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
     const shouldRetry = (error: unknown): error is LeaseError => {

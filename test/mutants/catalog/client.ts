@@ -6,6 +6,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const cleanup = 'src/client/lock/cleanup.ts';
 const clock = 'src/client/clock.ts';
+const knownKeys = 'src/client/lock/known-keys.ts';
 const lease = 'src/client/lease/lease.ts';
 const lockKey = 'src/proto/lock-key.ts';
 const monitor = 'src/client/lock/queue-monitor.ts';
@@ -88,8 +89,8 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         renewer,
-        "this.#times.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));",
-        'this.#times.takeExpired(nowMs, () => {});',
+        "this.#deadlines.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));",
+        'this.#deadlines.takeExpired(nowMs, () => {});',
       ),
     ],
     caughtBy: staleHolderInvariants,
@@ -98,7 +99,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H8',
     what: 'the deadline timer is not reset after the machine was suspended',
-    edits: [edit(renewer, 'if (this.held(lease)) this.#times.scheduleDeadlineCheck(lease);', 'this.held(lease);')],
+    edits: [edit(renewer, 'if (this.held(lease)) this.#deadlines.schedule(lease);', 'this.held(lease);')],
     caughtBy: staleHolderInvariants,
     searches,
   },
@@ -121,8 +122,8 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         monitor,
-        'this.#front.delete(id);',
-        'this.#front.delete(id);\n        this.#handOver(next, { ...next, ...event, modRevision: next.token });',
+        'this.known.delete(id);',
+        'this.known.delete(id);\n        this.#handOver(next, { ...next, ...event, modRevision: next.token });',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
@@ -138,7 +139,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H12',
     what: 'a semaphore is handed over to one waiter too many',
-    edits: [edit(monitor, 'holderCount < capacity)', 'holderCount < capacity + Number(capacity > 1))')],
+    edits: [edit(knownKeys, 'holderCount < capacity)', 'holderCount < capacity + Number(capacity > 1))')],
     caughtBy: ['F8'],
     searches,
   },
@@ -152,14 +153,16 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H14',
     what: 'a reader does not wait for an earlier writer',
-    edits: [edit(monitor, 'tag === holdersTag &&', '(tag === holdersTag || !Number.isFinite(capacity)) &&')],
+    edits: [edit(knownKeys, 'tag === holdersTag &&', '(tag === holdersTag || !Number.isFinite(capacity)) &&')],
     caughtBy: ['F9'],
     searches,
   },
   {
     id: 'H15',
     what: 'a writer ignores earlier readers',
-    edits: [edit(monitor, 'holderCount === 0 ||', "holderCount === 0 || (tag === '' && holdersTag === 'shared:') ||")],
+    edits: [
+      edit(knownKeys, 'holderCount === 0 ||', "holderCount === 0 || (tag === '' && holdersTag === 'shared:') ||"),
+    ],
     caughtBy: ['F3'],
     searches,
   },
@@ -223,11 +226,7 @@ export const clientMutants: readonly Mutant[] = [
     id: 'H22',
     what: 'a waiter gets the lock before all deletions of a revision are applied',
     edits: [
-      edit(
-        monitor,
-        'this.#front.delete(id);',
-        'this.#front.delete(id);\n        this.#handOverAtFront(event.revision);',
-      ),
+      edit(monitor, 'this.known.delete(id);', 'this.known.delete(id);\n        this.#handOverAtFront(event.revision);'),
     ],
     caughtBy: ['F3', 'F8', 'F9'],
     searches: busySearches,
