@@ -143,7 +143,7 @@ export class Balancer {
     return preferred !== undefined && preferred === this.#current && preferred.channel !== channel;
   }
 
-  /** Calls the listener whenever a member is chosen, and whenever the chosen one fails. */
+  /** Calls the listener whenever a search has chosen a member, and whenever the chosen one fails; not for `prefer`. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
