@@ -32,6 +32,8 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   readonly #subscribers = new Set<ChangeQueue<T>>();
   readonly #isLeftOut: (kv: KeyValue<T>) => boolean;
   #revision: bigint;
+  #ready = true;
+  /** The subscribers have been ended. After `close`, that happens a moment later. */
   #closed = false;
   #failure: LeaseError | undefined;
 
@@ -95,7 +97,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
    * true, and the map may be stale.
    */
   get ready(): boolean {
-    return !this.#closed;
+    return this.#ready;
   }
 
   /** The error that ended the view; undefined after `close`. */
@@ -123,6 +125,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
 
   /** Stops updating the view. Its contents remain readable. */
   close(): void {
+    this.#ready = false;
     this.#watch.close();
   }
 
@@ -138,6 +141,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     } catch (error) {
       this.#failure = wrapError(error);
     }
+    this.#ready = false;
     this.#closed = true;
     for (const subscriber of this.#subscribers) subscriber.end(this.#failure, 'keepUnread');
     this.#subscribers.clear();

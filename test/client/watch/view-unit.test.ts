@@ -130,3 +130,9 @@ test('a failed view removes its abort listeners', async () => {
   await expect(waiting).rejects.toMatchObject({ code: 'permission_denied' });
   expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
+
+test('a view is not ready directly after close', async () => {
+  const view = await openView();
+  view.close();
+  expect(view.ready).toBe(false);
+});
