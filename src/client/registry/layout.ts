@@ -146,8 +146,8 @@ const layouts: Readonly<Record<LayoutName, Layout>> = { 'grpc-naming': grpcNamin
 
 /** Throws `invalid_argument` for an unknown name. */
 export function resolveLayout(format: LayoutName | Layout): Layout {
-  const layout = typeof format === 'string' ? layouts[format] : format;
-  if (layout !== undefined) return layout;
+  if (typeof format !== 'string') return format;
+  if (Object.hasOwn(layouts, format)) return layouts[format];
   const known = Object.keys(layouts).join(', ');
   throw invalidArgument(`format ${JSON.stringify(format)} is not one of ${known}`);
 }
@@ -168,7 +168,8 @@ function parseEndpoints(field: unknown): { readonly endpoints: readonly string[]
 
 function isStringMap(metadata: unknown): boolean {
   if (metadata === null) return true;
-  return typeof metadata === 'object' && Object.values(metadata).every((each) => typeof each === 'string');
+  if (typeof metadata !== 'object' || Array.isArray(metadata)) return false;
+  return Object.values(metadata).every((each) => typeof each === 'string');
 }
 
 function checkAddress(addr: unknown): void {

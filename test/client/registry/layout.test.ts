@@ -72,6 +72,10 @@ test('Kratos: a service instance under its name and id', () => {
   expect(() => encode('kratos', { addr: 'h:1', metadata: { n: 7 } })).toThrow(/strings/);
 });
 
-test('an unknown layout is rejected with the list of known ones', () => {
-  expect(() => resolveLayout('eureka' as LayoutName)).toThrow(/grpc-naming, go-zero, kratos/);
+test('Kratos metadata that is an array is rejected', () => {
+  expect(() => encode('kratos', { addr: 'h:1', metadata: ['a'] })).toThrow(/strings/);
+});
+
+test.each(['eureka', 'constructor'])('the unknown layout %s is rejected with the list of known ones', (name) => {
+  expect(() => resolveLayout(name as LayoutName)).toThrow(/grpc-naming, go-zero, kratos/);
 });
