@@ -266,12 +266,13 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /** @internal */
   resume(): void {
-    this.#tracked = this.#track(this.lastConfirmation.sent);
+    this.#tracked = this.#track(this.lastConfirmation.sent, { isResumed: true });
   }
 
-  #track(sent: Instant): TrackedLease {
+  #track(sent: Instant, { isResumed = false } = {}): TrackedLease {
     const { id, ttl } = this;
-    return this.#parts.renewer.track(id, this.#listener, { confirmation: { sent, ttlMs: ttl }, timeoutMs: ttl });
+    const confirmation = { sent, ttlMs: ttl };
+    return this.#parts.renewer.track(id, this.#listener, { confirmation, isResumed, timeoutMs: ttl });
   }
 
   #sendRevoke(settings: CallSettings): Promise<void> {

@@ -35,6 +35,8 @@ import { pauseThresholdMs, WakeTimer } from './wake-timer.ts';
 export interface TrackOptions {
   /** The lease's grant, or an earlier renewal. */
   readonly confirmation?: { readonly sent: Instant; readonly ttlMs: number } | undefined;
+  /** The caller has tracked this lease before, so `confirmation` does not show that its ID was granted again. */
+  readonly isResumed?: boolean;
   /** How long to wait for the first response if there is no `confirmation`. */
   readonly timeoutMs: number;
 }
@@ -115,9 +117,10 @@ export class Renewer {
   }
 
   /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
-  track(id: bigint, listener: LeaseListener, { confirmation, timeoutMs }: TrackOptions): TrackedLease {
+  track(id: bigint, listener: LeaseListener, { confirmation, isResumed, timeoutMs }: TrackOptions): TrackedLease {
+    const granted = isResumed ? undefined : confirmation?.sent;
     // Several listeners can share one lease.
-    const lease = this.#findUnlessRegranted(id, confirmation?.sent) ?? this.#createLease(id, timeoutMs);
+    const lease = this.#findUnlessRegranted(id, granted) ?? this.#createLease(id, timeoutMs);
     lease.listeners.push(listener);
     if (this.#closed) {
       this.#markLost(lease, 'closed');

@@ -75,3 +75,17 @@ test('a request that arrives late cannot put its key under the lease of later lo
     await late.deliver();
     expect(await other.count({ prefix: 'a/' }, { withLocks: true })).toBe(0);
   }));
+
+test('reusing an idle lease does not end a keepAlive loop on it', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const held = await client.lock('a');
+    const [lease] = await other.leases();
+    const responses = client.keepAlive(lease)[Symbol.asyncIterator]();
+    await responses.next();
+    await cluster.advance('6s');
+    await responses.next();
+    await held.release();
+    await client.lock('a', () => {});
+    expect((await responses.next()).done).toBe(false);
+    await responses.return();
+  }));

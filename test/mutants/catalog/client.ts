@@ -251,8 +251,8 @@ export const clientMutants: readonly Mutant[] = [
     edits: [
       edit(
         lease,
-        'this.#track(this.lastConfirmation.sent)',
-        'this.#track({ monotonicMs: this.#parts.context.clock.monotonicMs(), wallMs: this.#parts.context.clock.wallMs() })',
+        'this.#track(this.lastConfirmation.sent,',
+        'this.#track({ monotonicMs: this.#parts.context.clock.monotonicMs(), wallMs: this.#parts.context.clock.wallMs() },',
       ),
       edit(sessions, 'const freshTtlFraction = 0.01', 'const freshTtlFraction = 1'),
     ],
