@@ -245,10 +245,13 @@ export class TupleReader {
 export function decodeTuple<T>(bytes: Uint8Array, read: (fields: TupleReader) => T): T | undefined {
   try {
     const cursor = new Cursor(bytes);
-    const decoded = read(new TupleReader(cursor));
+    const fields = new TupleReader(cursor);
+    const decoded = read(fields);
+    fields.end();
     cursor.finish();
     return decoded;
   } catch {
+    // Any error counts, because no input from a peer or a damaged record may stop the member.
     return undefined;
   }
 }
