@@ -106,7 +106,7 @@ test.each([1n, 2n, 3n])('K6: a page at a past revision is unaffected by concurre
   const { machine } = store;
   let checked = 0;
   for (let round = 0; round < 300; round++) {
-    // Keep more keys than later changes, so that `countAtRevision` is used.
+    // Keep more keys than later changes, so that `countByUndoing` is used.
     for (let i = 0; i < 15; i++) store.apply(put(`k${store.below(30)}`, 'v'));
     const { limit, rangeEnd, countOnly } = store.read();
     const page = {

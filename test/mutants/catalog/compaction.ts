@@ -20,13 +20,7 @@ export const compactionMutants: readonly Mutant[] = [
   {
     id: 'Z2',
     what: 'a sweep removes the version that a key had at the compacted revision',
-    edits: [
-      edit(
-        compaction,
-        'return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);',
-        'return Math.min(visited, countBelowCompacted);',
-      ),
-    ],
+    edits: [edit(compaction, 'return Math.min(replaced, ', 'return Math.min(visited, ')],
     caughtBy: ['D1', 'K6', 'K1', 'L5', 'L9', 'K2'],
     searches: ['sim:usual'],
   },

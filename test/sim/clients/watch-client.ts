@@ -3,7 +3,7 @@
  * resumes after the last revision that it saw. It records all events for the checkers.
  */
 import { runToCompletion } from '../../../src/base/steps.ts';
-import { eventBytes } from '../../../src/core/state/watch/hub.ts';
+import { eventBytes } from '../../../src/core/state/watch/event-reader.ts';
 import type { Watcher } from '../../../src/core/state/watch/watcher.ts';
 import { type EventView, toEventViews } from '../../../src/core/store/mvcc/events.ts';
 import type { SimMember } from '../cluster/member.ts';

@@ -6,9 +6,10 @@
 
 import type { List } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { LargeRevisionEvents } from '../../store/mvcc/events.ts';
+import { type LargeRevisionEvents, prevValue } from '../../store/mvcc/events.ts';
 import type { History } from '../../store/mvcc/history.ts';
 import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import { VersionList } from '../../store/mvcc/memory/version-list.ts';
 import type { Watcher } from './watcher.ts';
 
 /** Changes scanned per step. */
@@ -26,14 +27,14 @@ export function* readLargeRevision(
   stepSize: number,
 ): Steps<LargeRevisionEvents> {
   const pauses = new PauseCounter(stepSize);
-  const changes = history.newList();
-  const prevValues = history.newList();
+  const changes = new VersionList<KeyVersion>();
+  const prevValues = new VersionList<KeyVersion | undefined>();
   const { prevKv } = watcher.spec;
   for (let at = from; at < to; at++) {
     const change = versions.at(at) as KeyVersion;
     if (watcher.wants(change.version > 0 ? 'put' : 'delete') && watcher.covers(change.key)) {
       changes.push(change);
-      if (prevKv) prevValues.push(history.prevValue(change));
+      if (prevKv) prevValues.push(prevValue(history, change));
     }
     if (pauses.due(prevKv ? changeWithPrevKvCost : changeCost)) yield;
   }

@@ -35,6 +35,8 @@ interface MatchSpan {
   readonly to: number;
 }
 const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
+/** No revision has this number. */
+const noMatch = 0;
 
 /**
  * A registered watch. Only `WatchHub` creates watchers and modifies their fields.
@@ -52,50 +54,51 @@ export class Watcher {
   readonly startsAfter: number;
   nextRevision: number;
   /** The last revision that may match an unsynced watcher. */
-  lastRevision: number;
-  isUnsynced: boolean;
+  lastRevision = 0;
+  isUnsynced = false;
   cancelled = false;
   id = 0;
-  /**
-   * Set by `WatchHub.advanceInSteps`: the first and last new revision that match, and the index range of the matches in
-   * the first.
-   */
-  firstMatch = 0;
-  lastMatch = 0;
-  matchFrom = 0;
-  matchTo = 0;
+  /** What `noteMatch` has noted: the first and last revision that match, and the index range in the first. */
+  #firstMatch = noMatch;
+  #lastMatch = noMatch;
+  #matchFrom = 0;
+  #matchTo = 0;
   /** The matches in the revision that made the watcher unsynced. */
   #span = noSpan;
 
-  constructor(
-    spec: WatchSpec,
-    range: Interval,
-    wake: (watcher: Watcher) => void,
-    nextRevision: number,
-    hubRevision: number,
-  ) {
+  constructor(spec: WatchSpec, range: Interval, wake: (watcher: Watcher) => void, nextRevision: number) {
     this.spec = spec;
     this.range = range;
     this.wake = wake;
     this.startsAfter = nextRevision - 1;
     this.nextRevision = nextRevision;
-    this.lastRevision = hubRevision;
-    this.isUnsynced = nextRevision <= hubRevision;
   }
 
-  /** Applies the matches that the hub has found. Returns whether the watcher must be woken. */
-  commitMatches(): boolean {
-    const { firstMatch, lastMatch } = this;
-    this.firstMatch = 0;
-    // The hub pauses while it matches, so the watcher may have been cancelled or have pulled these revisions in the
-    // meantime.
-    if (this.cancelled || lastMatch < this.nextRevision) return false;
-    this.lastRevision = lastMatch;
-    if (this.isUnsynced) return false;
-    this.isUnsynced = true;
-    this.nextRevision = firstMatch;
-    this.#span = { revision: firstMatch, from: this.matchFrom, to: this.matchTo };
-    return true;
+  /** Notes that the change with index `at` in `revision` matches. Returns whether it is the first noted match. */
+  noteMatch(revision: number, at: number): boolean {
+    const isFirst = this.#firstMatch === noMatch;
+    if (isFirst) {
+      this.#firstMatch = revision;
+      this.#matchFrom = at;
+    }
+    if (this.#firstMatch === revision) this.#matchTo = at + 1;
+    this.#lastMatch = revision;
+    return isFirst;
+  }
+
+  /**
+   * Consumes the noted matches, and moves a synced watcher to the first. Returns the last matching revision, or
+   * undefined if the watcher was cancelled or has pulled that revision since it was noted.
+   */
+  takeMatches(): number | undefined {
+    const firstMatch = this.#firstMatch;
+    this.#firstMatch = noMatch;
+    if (this.cancelled || this.#lastMatch < this.nextRevision) return undefined;
+    if (!this.isUnsynced) {
+      this.nextRevision = firstMatch;
+      this.#span = { revision: firstMatch, from: this.#matchFrom, to: this.#matchTo };
+    }
+    return this.#lastMatch;
   }
 
   /** Returns the index range that may contain matches, for a revision with `count` changes. */

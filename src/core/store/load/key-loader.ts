@@ -20,7 +20,7 @@ import type { History } from '../mvcc/history.ts';
 import { isValidSuccessor, type KeyIndex } from '../mvcc/key-index.ts';
 import { FLAG, flagsAt, haveSameKey, headerWords, keyLengthAt, valueLengthAt } from '../mvcc/memory/block.ts';
 import { deletionBytes, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
-import type { KeySlot } from '../mvcc/memory/key-version.ts';
+import { isTombstone, type KeySlot, type KeyVersion } from '../mvcc/memory/key-version.ts';
 import { isBefore, type Position } from '../mvcc/revision.ts';
 import { versionQuotaBytes } from '../quota.ts';
 import { KeyBatch } from './key-batch.ts';
@@ -28,30 +28,29 @@ import { KeyMerge } from './key-merge.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import { runBytes, type VersionRun } from './version-run.ts';
 
-/** Work units per step, and the key bytes or versions that make up one unit. */
 const workPerStep = 100;
-const keyBytesPerWorkUnit = 512;
-const versionsPerWorkUnit = 2;
-/** Versions added to the history that count as one item of `visitInSteps`. Each only appends two numbers. */
+/** The work units of assigning a version to its key. */
+const workPerVersion = 1 / 2;
+const workPerKeyByte = 1 / 512;
+/** Each version ends at most one key, and the last step also ends the last key. */
+const keysPerStepMax = workPerStep / workPerVersion + 1;
+/** `visitInSteps` counts this many appends to the history as one item, and fewer before V8 has compiled the code. */
 const changesPerItem = 32;
-/** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;
-const stepBytes = workPerStep * keyBytesPerWorkUnit;
-/** Each version starts at most one key, and one key is carried over from the previous step. */
-const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
+const NO_ADDRESS: VersionAddress = 0;
 
 export class KeyLoader {
-  /** What the newest version so far of each key counts against the quota. A tombstone counts nothing. */
+  /** What the keys' current values count against the quota. */
   liveBytes = 0;
-  /** The last key's part of `liveBytes`, which that key's next version replaces. */
-  #lastLiveBytes = 0;
   readonly #loaded: LoadedVersions;
   readonly #history: History;
   readonly #index: KeyIndex;
   readonly #lessor: LeaseAttachments;
   /** Number of versions not yet assigned to a key. */
   #remaining: number;
-  /** Keys that are not in the index yet. The last one may have more versions. */
+  /** The newest version so far of the key that the merge has reached. That key will get the batch's next slot. */
+  #newest: VersionAddress = NO_ADDRESS;
+  /** The keys before it that are not in the index yet. */
   readonly #batch = new KeyBatch(keysPerStepMax);
   #changesPerItem = coldChangesPerItem;
 
@@ -126,79 +125,67 @@ export class KeyLoader {
 
   /** Assigns some versions to keys and indexes finished keys. Returns its cost, or undefined on an inconsistency. */
   #step(merge: KeyMerge, firstRevision: number): number | undefined {
-    const bytes = this.#addVersions(merge, firstRevision);
-    if (bytes === undefined) return undefined;
+    const { blocks } = this.#loaded;
+    let work = 0;
+    for (; this.#remaining > 0 && work < workPerStep; this.#remaining--) {
+      const address = merge.next();
+      if (!this.#addVersion(address, firstRevision)) return undefined;
+      work += workPerVersion + workPerKeyByte * keyLengthAt(blocks.blockAt(address).words, wordOffset(address));
+    }
+    if (this.#remaining === 0) this.#endKey();
     const batch = this.#batch;
     assert(batch.count <= keysPerStepMax, 'K2: the keys of a step must fit in one batch');
-    if (this.#remaining === 0) batch.endKey();
-    // The next step may find more versions of the batch's last key, so that key stays behind, except at the end.
-    this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
+    this.#index.restore(batch);
     if (!this.#attach(batch.leased)) return undefined;
-    batch.keepLast();
-    return bytes / keyBytesPerWorkUnit;
+    batch.clear();
+    return work;
   }
 
   /**
-   * Takes one step's versions from the merge. Each either continues the batch's last key, or begins a new key. Returns
-   * the cost in key bytes, with a fixed charge per version, or undefined if a version is inconsistent. It reads the
-   * blocks directly, so that the usual version needs no object.
+   * Adds a version, which continues the current key or begins the next. Returns false if it is inconsistent. It reads
+   * the blocks directly, so that the usual version needs no object.
    */
-  #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
-    const { keys } = this.#index;
-    const { blocks } = keys;
-    const batch = this.#batch;
-    // The batch's key i has the slot `firstSlot + i`. `newest[i]` is its newest address so far, stored as an int32.
-    const { first: firstSlot, newest } = batch;
-    let last = batch.count - 1;
-    let bytes = 0;
-    let tombstoneBytes = 0;
-    for (; this.#remaining > 0 && bytes < stepBytes; this.#remaining--) {
-      const address = merge.next();
-      const { words } = blocks.blockAt(address);
-      const word = wordOffset(address);
-      const flags = flagsAt(words, word);
-      const keyLength = keyLengthAt(words, word);
-      // The address of this key's previous version, or 0 if this version begins a new key.
-      const previous = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
-      // A version without these flags is the put that created its key, which needs no check if nothing precedes it.
-      const isFirstPut = previous === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
-      if (!isFirstPut && !this.#isConsistent(address, previous, firstRevision)) return undefined;
-      if (previous === 0) {
-        batch.endKey();
-        last = batch.count++;
-        tombstoneBytes += deletionBytes(keyLength);
-      } else keys.addOlder(firstSlot + last, previous);
-      const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
-      this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
-      this.#lastLiveBytes = liveBytes;
-      // The version was copied into its block before its slot was known.
-      words[word + headerWords.slot] = firstSlot + last;
-      newest[last] = address;
-      batch.lastFlags = flags;
-      bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
+  #addVersion(address: VersionAddress, firstRevision: number): boolean {
+    const { blocks } = this.#loaded;
+    const block = blocks.blockAt(address);
+    const word = wordOffset(address);
+    const previous = this.#newest;
+    if (previous !== NO_ADDRESS && haveSameKey(blocks.blockAt(previous), wordOffset(previous), block, word)) {
+      if (!this.#mayFollow(blocks.at(previous), blocks.at(address))) return false;
+      this.#index.keys.addOlder(this.#batch.nextSlot, previous);
+    } else {
+      const isValid = isFirstPut(flagsAt(block.words, word)) || this.#mayBeginKey(blocks.at(address), firstRevision);
+      if (!isValid) return false;
+      if (previous !== NO_ADDRESS) this.#endKey();
     }
+    // The version was copied into its block before its slot was known.
+    block.words[word + headerWords.slot] = this.#batch.nextSlot;
+    this.#newest = address;
+    return true;
+  }
+
+  /** Adds the current key to the batch, once it has all its versions. */
+  #endKey(): void {
+    const { words } = this.#loaded.blocks.blockAt(this.#newest);
+    const word = wordOffset(this.#newest);
+    const flags = flagsAt(words, word);
+    const keyLength = keyLengthAt(words, word);
+    this.#batch.add(this.#newest, flags);
+    if ((flags & FLAG.deletion) === 0) this.liveBytes += versionQuotaBytes + keyLength + valueLengthAt(words, word);
     // Room for each key's tombstone is reserved, so that a delete never fails (S5).
-    keys.reserveDeletionBytes(tombstoneBytes);
-    return bytes;
+    this.#index.keys.reserveDeletionBytes(deletionBytes(keyLength));
   }
 
-  /** Returns `previous` if both versions belong to the same key, and otherwise 0. */
-  #ifSameKey(previous: VersionAddress, address: VersionAddress): VersionAddress {
-    const { blocks } = this.#loaded;
-    return haveSameKey(blocks.blockAt(previous), wordOffset(previous), blocks.blockAt(address), wordOffset(address))
-      ? previous
-      : 0;
+  #mayFollow(previous: KeyVersion | undefined, version: KeyVersion): boolean {
+    return isValidSuccessor(previous, version, this.#history.compactRevision, version.keyLength);
   }
 
-  /** `previous` is the key's newest version so far, or 0. */
-  #isConsistent(address: VersionAddress, previous: VersionAddress, firstRevision: number): boolean {
-    const { blocks } = this.#loaded;
-    const version = blocks.at(address);
-    const predecessor = previous === 0 ? undefined : blocks.at(previous);
-    if (!isValidSuccessor(predecessor, version, this.#history.compactRevision, version.keyLength)) return false;
-    // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a
-    // tombstone must still be within the history.
-    return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;
+  /**
+   * A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a
+   * tombstone must still be within the history.
+   */
+  #mayBeginKey(version: KeyVersion, firstRevision: number): boolean {
+    return this.#mayFollow(undefined, version) && (!isTombstone(version) || version.modRevision >= firstRevision);
   }
 
   /** Attaches keys to their leases. Returns false if a lease does not exist. */
@@ -210,4 +197,9 @@ export class KeyLoader {
     }
     return true;
   }
+}
+
+/** Whether the version is the put that created its key, which is always consistent as the first version. */
+function isFirstPut(flags: number): boolean {
+  return (flags & (FLAG.counters | FLAG.deletion)) === 0;
 }

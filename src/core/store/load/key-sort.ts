@@ -8,7 +8,7 @@
  * 2. Take the next three bytes of each key as a number, its *digit*, and sort by that: `db`, `mai`, `mai`.
  * 3. Keys with equal digits form a new group. A small one is finished at once by insertion sort.
  *
- * The sort can pause. It counts its work in items, and yields it in work units (see `base/load-steps.ts`).
+ * The sort can pause. It yields the *work* of each step, in work units (see `base/load-steps.ts`).
  */
 import { commonPrefixLength } from '../../../base/binary/key-order.ts';
 import { PairSort } from '../../../base/collections/pair-sort.ts';
@@ -30,9 +30,13 @@ const keyBytesMin = 32;
 const keyBytesMax = 256;
 /**
  * A digit has three key bytes, padded with zeros if the key ends, and then a byte that counts those present. The count
- * sorts `a` before `a\0`.
+ * sorts `a` before `a\0`. Digits are stored as int32, and ordered as unsigned numbers, here and in `PairSort`.
  */
 const DIGIT_BYTES = 3;
+/** The work of visiting or moving one address, of starting on a group, and of a step. */
+const workPerAddress = 1 / itemsPerWorkUnit;
+const workPerGroup = 1;
+const workPerStep = itemsPerStep * workPerAddress;
 
 /**
  * Allocates three int32 arrays as scratch memory to reuse across sorts. V8 would not free separate allocations until
@@ -50,9 +54,6 @@ export class KeySort {
   /** Sorts a range of `#digits`, and moves `#addresses` along with it. */
   readonly #pairs: PairSort;
   readonly #groups: Group[] = [];
-  /** Where `#splitEqualRuns` continues: the next index, and the start of the current sequence of equal digits. */
-  #at = 0;
-  #equalFrom = 0;
 
   /** `scratch` must come from `allocSortScratch` and be large enough for `addresses`. */
   constructor(blocks: Blocks, addresses: Uint32Array, scratch: SharedArrayBuffer) {
@@ -67,9 +68,8 @@ export class KeySort {
     this.#pairs = new PairSort({ keys: this.#digits, values: new Int32Array(buffer, byteOffset, length) }, spare);
   }
 
-  /** Yields the cost of each step (see `visitInSteps`), so that the caller can pause. */
   *sort(): Generator<number, void> {
-    yield this.#sortOrQueue(0, this.#addresses.length, 0) / itemsPerWorkUnit;
+    yield this.#sortOrQueue(0, this.#addresses.length, 0);
     for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) yield* this.#partition(group);
   }
 
@@ -78,32 +78,34 @@ export class KeySort {
     const depth = yield* this.#commonPrefixDepth(group);
     yield* visitInSteps(group.from, group.to, (from, to) => this.#extractDigits(from, to, depth));
     yield* this.#pairs.sort(group.from, group.to);
-    this.#equalFrom = group.from;
-    for (this.#at = group.from + 1; this.#equalFrom < group.to;) {
-      yield this.#splitEqualRuns(group.to, depth + DIGIT_BYTES);
-    }
+    yield* this.#splitByDigit(group, depth + DIGIT_BYTES);
   }
 
-  /** Makes a group of each sequence of equal digits, for as long as one step allows. Returns the work done. */
-  #splitEqualRuns(to: number, depth: number): number {
+  /** Makes a new group of each sequence of equal digits. Its keys share `depth` bytes. */
+  *#splitByDigit({ from, to }: Group, depth: number): Generator<number, void> {
     const digits = this.#digits;
-    let [from, at, work] = [this.#equalFrom, this.#at, 0];
-    for (; work < itemsPerStep && from < to; at++, work++) {
-      const digit = digits[from] as number;
+    let equalFrom = from;
+    let work = 0;
+    for (let at = from + 1; at <= to; at++) {
+      if (work >= workPerStep) {
+        yield work;
+        work = 0;
+      }
+      work += workPerAddress;
+      const digit = digits[equalFrom] as number;
       if (at < to && digits[at] === digit) continue;
       // If the digit has fewer than three bytes, its keys end there. They are equal then, and need no more sorting.
-      if (at - from > 1 && (digit & 0xff) === DIGIT_BYTES) work += this.#sortOrQueue(from, at, depth);
-      from = at;
+      if (at - equalFrom > 1 && byteCountOf(digit) === DIGIT_BYTES) work += this.#sortOrQueue(equalFrom, at, depth);
+      equalFrom = at;
     }
-    [this.#equalFrom, this.#at] = [from, at];
-    return work / itemsPerWorkUnit;
+    yield work;
   }
 
-  /** Sorts a small group immediately and queues a large one. Returns the work done, in items. */
+  /** Sorts a small group immediately and queues a large one. Returns the work done. */
   #sortOrQueue(from: number, to: number, depth: number): number {
-    if (this.#isSmall(from, to, depth)) return this.#insertionSort(from, to, depth);
+    if (this.#isSmall(from, to, depth)) return workPerGroup + workPerAddress * this.#insertionSort(from, to, depth);
     this.#groups.push({ from, to, depth });
-    return itemsPerWorkUnit;
+    return workPerGroup;
   }
 
   /**
@@ -113,12 +115,16 @@ export class KeySort {
    */
   *#commonPrefixDepth(group: Group): Generator<number, number> {
     const first = this.#addresses[group.from] as VersionAddress;
-    for (let { depth } = group, window = keyBytesMin; ; window = Math.min(2 * window, keyBytesMax)) {
+    const last = this.#addresses[group.to - 1] as VersionAddress;
+    let { depth } = group;
+    for (let window = keyBytesMin; ; window = Math.min(2 * window, keyBytesMax)) {
       // An early difference usually shows between the first and the last key.
-      let shared = this.#sharedBytes(first, this.#addresses[group.to - 1] as VersionAddress, depth, window);
-      yield* visitInSteps(group.from, group.to, (from, to) => {
+      let shared = this.#sharedBytes(first, last, depth, window);
+      for (let from = group.from; from < group.to; from += itemsPerStep) {
+        const to = Math.min(group.to, from + itemsPerStep);
         shared = this.#sharedByAll(first, from, to, depth, shared);
-      });
+        yield (to - from) * workPerAddress;
+      }
       depth += shared;
       if (shared < window) return depth;
     }
@@ -146,7 +152,7 @@ export class KeySort {
     return true;
   }
 
-  /** Returns the work done, in items. */
+  /** Returns the number of moves. */
   #insertionSort(from: number, to: number, depth: number): number {
     const addresses = this.#addresses;
     let moves = 0;
@@ -159,12 +165,12 @@ export class KeySort {
       addresses[at] = address;
       moves += i - at;
     }
-    return itemsPerWorkUnit + moves;
+    return moves;
   }
 
   #isGreater(a: VersionAddress, b: VersionAddress, depth: number): boolean {
     const mismatchAt = depth + this.#sharedBytes(a, b, depth, keyBytesMax);
-    return this.#digitAt(a, mismatchAt) >>> 0 > this.#digitAt(b, mismatchAt) >>> 0;
+    return unsigned(this.#digitAt(a, mismatchAt)) > unsigned(this.#digitAt(b, mismatchAt));
   }
 
   /** Number of bytes from `depth` on that two keys share, up to `bytesMax`. */
@@ -187,4 +193,12 @@ export class KeySort {
     if (count >= DIGIT_BYTES) return (view.getInt32(start - 1) << 8) | DIGIT_BYTES;
     return (count > 0 ? view.getUint8(start) << 24 : 0) | (count > 1 ? view.getUint8(start + 1) << 16 : 0) | count;
   }
+}
+
+function byteCountOf(digit: number): number {
+  return digit & 0xff;
+}
+
+function unsigned(digit: number): number {
+  return digit >>> 0;
 }

@@ -13,13 +13,14 @@ export interface VersionRun {
   readonly addresses: Uint32Array;
   /** The same addresses in key order. */
   readonly sorted: Uint32Array;
-  /** Parallel to `addresses`: `GAP_MARKER`, or 1 for any other first change of a revision, or else 0. */
-  readonly startsRevision: Uint8Array;
+  /** Parallel to `addresses`: the `CHANGE_KIND` of each version. */
+  readonly kinds: Uint8Array;
   /** From this index on, the changes have consecutive positions. Compaction leaves gaps among older ones. */
   readonly contiguousFrom: number;
 }
 
-export const GAP_MARKER = 2;
+/** A gap marker also begins a revision. */
+export const CHANGE_KIND = { continuesRevision: 0, beginsRevision: 1, gapMarker: 2 } as const;
 
 /** Grow in few, large steps, because V8 is slow to free the old arrays and untouched pages cost nothing. */
 const capacityMin = 64;
@@ -28,7 +29,7 @@ const growthFactor = 16;
 export class RunBuilder {
   count = 0;
   #addresses = new Uint32Array(0) as Uint32Array;
-  #startsRevision = new Uint8Array(0) as Uint8Array;
+  #kinds = new Uint8Array(0) as Uint8Array;
   #contiguousFrom = 0;
   #revision = 0;
   #sub = 0;
@@ -38,7 +39,8 @@ export class RunBuilder {
     if (at === this.#addresses.length) this.#grow();
     this.#addresses[at] = address;
     const isGapMarker = change.keyLength === 0;
-    this.#startsRevision[at] = isGapMarker ? GAP_MARKER : Number(change.sub === 0);
+    if (isGapMarker) this.#kinds[at] = CHANGE_KIND.gapMarker;
+    else this.#kinds[at] = change.sub === 0 ? CHANGE_KIND.beginsRevision : CHANGE_KIND.continuesRevision;
     if (!isGapMarker && !this.#isNext(change)) this.#contiguousFrom = at;
     this.#revision = change.modRevision;
     this.#sub = change.sub;
@@ -52,25 +54,25 @@ export class RunBuilder {
   *build(blocks: Blocks, scratch: SharedArrayBuffer): Generator<number, VersionRun> {
     const { count } = this;
     const addresses = this.#addresses.subarray(0, count);
-    const startsRevision = this.#startsRevision.subarray(0, count);
+    const kinds = this.#kinds.subarray(0, count);
     const sorted = new Uint32Array(allocBlockMemory(4 * count), 0, count);
     yield* visitInSteps(0, count, (from, to) => sorted.set(addresses.subarray(from, to), from));
     yield* new KeySort(blocks, sorted, scratch).sort();
-    return { addresses, startsRevision, contiguousFrom: this.#contiguousFrom, sorted };
+    return { addresses, kinds, contiguousFrom: this.#contiguousFrom, sorted };
   }
 
   #grow(): void {
     const length = Math.max(capacityMin, growthFactor * this.#addresses.length);
     const memory = allocBlockMemory(5 * length);
     const addresses = new Uint32Array(memory, 0, length);
-    const startsRevision = new Uint8Array(memory, 4 * length, length);
+    const kinds = new Uint8Array(memory, 4 * length, length);
     addresses.set(this.#addresses);
-    startsRevision.set(this.#startsRevision);
+    kinds.set(this.#kinds);
     this.#addresses = addresses;
-    this.#startsRevision = startsRevision;
+    this.#kinds = kinds;
   }
 }
 
-export function runBytes({ addresses, startsRevision, sorted }: VersionRun): number {
-  return addresses.byteLength + startsRevision.byteLength + sorted.byteLength;
+export function runBytes({ addresses, kinds, sorted }: VersionRun): number {
+  return addresses.byteLength + kinds.byteLength + sorted.byteLength;
 }

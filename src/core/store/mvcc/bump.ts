@@ -35,7 +35,7 @@ export function* applyBump(kv: KvStore, scalars: Scalars, command: Bump, sweep: 
   kv.revisions.skipTo(revision);
   kv.compaction.compact(revision);
   runToCompletion(sweep({ revision: current + 1, sub: 0 }));
-  kv.compaction.skipGap();
+  kv.compaction.restartAfterBump();
   kv.addMarker(createBumpMarker(revision, (key) => kv.index.live(toBytes(key)) !== undefined));
   scalars.set('recovery', 0);
   return { type: 'done', touched: 1 };

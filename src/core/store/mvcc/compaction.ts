@@ -24,9 +24,10 @@ import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { RejectionReason } from '../commands/outcome.ts';
 import { quotaSize } from '../quota.ts';
 import { versionRecordBytes } from '../records/records.ts';
+import { prevValue } from './events.ts';
 import type { History } from './history.ts';
 import type { KeyTable } from './memory/key-table.ts';
-import type { KeySlot, KeyVersion } from './memory/key-version.ts';
+import { isTombstone, type KeySlot, type KeyVersion } from './memory/key-version.ts';
 import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
 
 /** Implemented by `KvStore`. */
@@ -59,11 +60,6 @@ export class Compaction {
     return this.#position !== undefined && isBefore(this.#position, compacted) ? this.#position : compacted;
   }
 
-  /** Whether the sweep position, if any, refers to an existing change. The history never starts after it. */
-  get isPositionValid(): boolean {
-    return this.#position === undefined || this.#position.sub < this.#endSub(this.#position.revision);
-  }
-
   /** Whether all versions made obsolete by a compaction at `revision` are gone. */
   isSwept(revision: number): boolean {
     return this.#position === undefined || this.#position.revision > revision;
@@ -79,19 +75,22 @@ export class Compaction {
     if (revision > revisions.current) return 'futureRevision';
     // The new sweep begins where the history does: at an unfinished sweep, or else at the revision that was compacted
     // before, whose tombstones have been kept until now.
-    const { start } = this;
+    const oldStart = this.start;
     revisions.compact(history.roundUp(revision));
     history.onCompacted();
-    // If a new store has begun with a skip, `start` is (`FIRST_REVISION`, 0), which lies in that gap.
-    this.#moveTo({ revision: history.roundUp(start.revision), sub: start.sub });
+    // If a new store has begun with a skip, `oldStart` is (`FIRST_REVISION`, 0), which lies in that gap.
+    this.#moveTo({ revision: history.roundUp(oldStart.revision), sub: oldStart.sub });
     return undefined;
   }
 
   /** Applies a `sweep` command: visits the changes before `to`, and returns the number of versions removed. */
   *sweep(to: Position): Steps<number> {
     if (this.#position === undefined || !isBefore(this.#position, to)) return 0;
+    const { history } = this.#kv;
+    const end = Math.min(history.indexAt(to), history.indexAt(this.#end()));
     const slots = new Set<KeySlot>();
-    const position = this.#walk(this.#position, to, (slot) => slots.add(slot));
+    for (let index = history.indexAt(this.#position); index < end; index++) slots.add(history.at(index).slot);
+    const position = history.positionAt(end);
     const pauses = new PauseCounter(this.#kv.changesPerStep);
     let removed = 0;
     for (const slot of slots) {
@@ -110,21 +109,15 @@ export class Compaction {
    * covers at least one change, and stops after `changesMax` changes or `bytesMax` of removed records.
    */
   next(changesMax: number, bytesMax: number): Position | undefined {
-    const from = this.#position;
-    if (from === undefined) return undefined;
-    const { history, revisions } = this.#kv;
-    let [changes, bytes] = [0, 0];
-    let { revision, sub } = from;
-    while (revision <= revisions.compacted) {
-      for (const endSub = this.#endSub(revision); sub < endSub; sub++) {
-        if (changes >= changesMax || bytes >= bytesMax) return { revision, sub };
-        changes += 1;
-        bytes += previousRecordBytes(history.keys, this.#changeAt(revision, sub));
-      }
-      revision = history.roundUp(revision + 1);
-      sub = 0;
+    if (this.#position === undefined) return undefined;
+    const { history } = this.#kv;
+    const [first, end] = [history.indexAt(this.#position), history.indexAt(this.#end())];
+    let bytes = 0;
+    for (let index = first; index < end; index++) {
+      if (index - first >= changesMax || bytes >= bytesMax) return history.positionAt(index);
+      bytes += previousRecordBytes(history.keys, history.at(index));
     }
-    return { revision: revisions.compacted + 1, sub: 0 };
+    return this.#end();
   }
 
   /**
@@ -134,79 +127,56 @@ export class Compaction {
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;
     const lowestAccepted = revisions.compacted + 1;
-    let [changes, freedBytes] = [0, 0];
-    for (
-      let revision = history.roundUp(this.start.revision);
-      revision < revisions.current;
-      revision = history.roundUp(revision + 1)
-    ) {
-      for (let sub = history.firstSubAt(revision), endSub = this.#endSub(revision); sub < endSub; sub++) {
-        const change = this.#changeAt(revision, sub);
-        const previous = history.prevValue(change);
-        if (previous !== undefined) freedBytes += quotaSize(previous);
-        if (change.version === 0) freedBytes += quotaSize(change);
-        if (freedBytes >= bytes || ++changes >= changesMax) return Math.max(revision, lowestAccepted);
-      }
+    const first = history.indexAt(this.start);
+    const end = history.indexAt({ revision: revisions.current, sub: 0 });
+    let freedBytes = 0;
+    for (let index = first; index < end; index++) {
+      const change = history.at(index);
+      const previous = prevValue(history, change);
+      if (previous !== undefined) freedBytes += quotaSize(previous);
+      if (isTombstone(change)) freedBytes += quotaSize(change);
+      if (freedBytes >= bytes || index + 1 - first >= changesMax) return Math.max(change.modRevision, lowestAccepted);
     }
     return revisions.current;
   }
 
-  /**
-   * Ends the sweep, and restarts the history at the far higher revision to which a `bump` command has jumped. That
-   * command must have compacted and swept every change. Unlike `skip`, it therefore leaves no `Gap` in the history.
-   */
-  skipGap(): void {
+  /** Ends the sweep, and restarts the history at the revision of a `bump` command, which has swept every change. */
+  restartAfterBump(): void {
     this.#position = undefined;
     this.#kv.history.restart(this.start);
   }
 
-  /** Restores the position from the backend. Returns false if it is invalid. */
+  /** Restores the position before the history is loaded from `start` on. Returns false if no sweep can be there. */
   restore(position: Position | undefined): boolean {
     if (position !== undefined && (position.revision < FIRST_REVISION || this.#isPastEnd(position))) return false;
     this.#position = position;
     return true;
   }
 
-  /** Visits the keys changed in [from, to), up to the compacted revision. Returns the first unvisited position. */
-  #walk(from: Position, to: Position, visit: (slot: KeySlot) => void): Position {
-    let { revision, sub } = from;
-    const { history, revisions } = this.#kv;
-    while (revision <= revisions.compacted && isBefore({ revision, sub }, to)) {
-      const endSub = this.#endSub(revision);
-      const stopSub = revision < to.revision ? endSub : Math.min(endSub, to.sub);
-      for (; sub < stopSub; sub++) visit(this.#changeAt(revision, sub).slot);
-      if (stopSub < endSub) return { revision, sub: stopSub };
-      revision = history.roundUp(revision + 1);
-      sub = 0;
-    }
-    return { revision, sub };
-  }
-
-  /** Returns the `sub` after a revision's last change. */
-  #endSub(revision: number): number {
-    return this.#kv.history.firstSubAt(revision) + this.#kv.history.changeCount(revision);
-  }
-
-  /** The oldest revision may have lost its first changes, and the history numbers only those that it has. */
-  #changeAt(revision: number, sub: number): KeyVersion {
-    return this.#kv.history.changeAt(revision, sub - this.#kv.history.firstSubAt(revision));
+  /** Whether the loaded history has the change at the restored position, if there is a position. */
+  matchesLoadedHistory(): boolean {
+    return this.#position === undefined || this.#position.sub < this.#kv.history.endSub(this.#position.revision);
   }
 
   /** Counts a key's oldest versions that the changes before `position` have made obsolete. */
   #countObsolete(slot: KeySlot, position: Position): number {
     const { history, revisions } = this.#kv;
-    const visited = countVersionsBefore(history.keys, slot, position.revision, position.sub);
+    const visited = history.keys.countBefore(slot, position.revision, position.sub);
     if (visited === 0) return 0;
-    const last = history.keys.versionAt(slot, visited - 1);
-    const countBelowCompacted = countVersionsBefore(history.keys, slot, revisions.compacted, 0);
-    // The last visited version is still the key's value at `position`, unless it is a tombstone (`version` 0). Only
-    // versions below the compacted revision are ever removed.
-    return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
+    // The last visited version is still the key's value at `position`, unless it is a tombstone.
+    const replaced = isTombstone(history.keys.versionAt(slot, visited - 1)) ? visited : visited - 1;
+    // The changes of the compacted revision itself stay.
+    return Math.min(replaced, history.keys.countBefore(slot, revisions.compacted, 0));
   }
 
   #moveTo(position: Position): void {
     this.#position = this.#isPastEnd(position) ? undefined : position;
     this.#kv.history.dropBelow(this.start.revision);
+  }
+
+  /** The position after the last change that a sweep visits. */
+  #end(): Position {
+    return { revision: this.#kv.revisions.compacted + 1, sub: 0 };
   }
 
   #isPastEnd({ revision }: Position): boolean {
@@ -216,11 +186,6 @@ export class Compaction {
 
 /** Returns the record size of the key's previous version, which sweeping this version removes. */
 function previousRecordBytes(keys: KeyTable, { slot, modRevision, sub }: KeyVersion): number {
-  const olderCount = countVersionsBefore(keys, slot, modRevision, sub);
+  const olderCount = keys.countBefore(slot, modRevision, sub);
   return olderCount === 0 ? 0 : versionRecordBytes(keys.versionAt(slot, olderCount - 1));
-}
-
-/** Counts a key's versions before the position (revision, sub). That is the index of its first one from there on. */
-function countVersionsBefore(keys: KeyTable, slot: KeySlot, revision: number, sub: number): number {
-  return keys.firstAfter(slot, revision, sub - 1);
 }

@@ -18,7 +18,7 @@ export interface EventView {
 }
 
 /** Implemented by `History`. */
-interface VersionSource {
+export interface VersionSource {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
 }

@@ -137,7 +137,7 @@ export class KeyIndex {
   }
 
   /** Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. */
-  restore({ first, newest, dead }: KeyBatch, count: number): void {
+  restore({ first, count, newest, dead }: KeyBatch): void {
     this.keys.restore(first, newest, count);
     for (let slot = first; slot < first + count; slot++) {
       const version = this.keys.newest(slot);

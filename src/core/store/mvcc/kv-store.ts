@@ -261,6 +261,6 @@ export class KvStore {
     this.#liveBytes = loader.liveBytes;
     this.records.sum.addSum(sum);
     if (!this.history.isComplete) return false;
-    return this.compaction.isPositionValid;
+    return this.compaction.matchesLoadedHistory();
   }
 }

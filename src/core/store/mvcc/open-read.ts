@@ -56,3 +56,12 @@ function oldestRevision(read: Range | Txn, current: number): number {
   for (const op of ranges) if (op.type === 'range' && op.revision > 0) oldest = Math.min(oldest, op.revision);
   return oldest;
 }
+
+/** Runs a part of a read that other parts follow. Sweeps keep waiting, even if that part yields `storeNotNeeded`. */
+export function* keepingStore<T>(steps: Steps<T>): Steps<T> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    yield;
+  }
+}

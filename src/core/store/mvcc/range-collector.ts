@@ -7,7 +7,7 @@ import { appendToList, type GrowingList, type Sequence } from '../../../base/col
 import { PauseCounter, type Steps, sortInSteps } from '../../../base/steps.ts';
 import type { Range } from '../commands/command.ts';
 import type { KeyVersion } from './memory/key-version.ts';
-import { newVersionList } from './memory/version-list.ts';
+import { newVersionList, VersionList } from './memory/version-list.ts';
 import { isFiltered } from './range-filters.ts';
 
 export const versionsMovedPerStep = 4_096;
@@ -18,14 +18,20 @@ const topLimitMax = 16;
 
 type Comparator = (a: KeyVersion, b: KeyVersion) => number;
 
+/** The selected versions, before they are copied into a response. */
+export interface Selection {
+  readonly versions: Sequence<KeyVersion>;
+  readonly more: boolean;
+  readonly count: number;
+}
+
 /** Receives the versions that pass the filters, in key order. */
 export interface Collector {
-  readonly count: number;
-  /** Number of further versions needed, or infinity. */
+  /** How many more versions it needs: up to the limit plus one, which shows `more`, or infinity if it needs all. */
   readonly remaining: number;
   add(version: KeyVersion): void;
-  /** Returns the versions in the requested order, in steps if necessary. Call it once: it may reorder them in place. */
-  finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>>;
+  /** Orders and limits the versions. `count` is the number of keys in the range. Call it once. */
+  finish(count: number): Steps<Selection>;
 }
 
 export function createCollector(range: Range): Collector {
@@ -41,7 +47,6 @@ class ListCollector implements Collector {
   readonly #range: Range;
   readonly #readMax: number;
   #versions: KeyVersion[] | GrowingList<KeyVersion> = [];
-  count = 0;
   /** Length of the longest value, if sorting by value. */
   #longestValue = 0;
 
@@ -51,25 +56,33 @@ class ListCollector implements Collector {
   }
 
   get remaining(): number {
-    return this.#readMax - this.count;
+    return this.#readMax - this.#versions.length;
   }
 
   add(version: KeyVersion): void {
     if (this.remaining <= 0) return;
     this.#versions = appendToList(this.#versions, version, newVersionList);
     if (this.#range.sortTarget === 'value') this.#longestValue = Math.max(this.#longestValue, version.valueLength);
-    this.count++;
   }
 
-  finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
-    const versions = this.#versions;
-    const compareCost = 1 + this.#longestValue / valueBytesPerCompare;
-    if (this.#range.sortTarget !== 'key') {
-      return sortInSteps(versions, createComparator(this.#range), newVersionList, compareCost);
+  *finish(count: number): Steps<Selection> {
+    const { sortTarget, sortOrder, limit } = this.#range;
+    let versions: Sequence<KeyVersion> = this.#versions;
+    if (sortTarget !== 'key') {
+      const compareCost = 1 + this.#longestValue / valueBytesPerCompare;
+      versions = yield* sortInSteps(versions, createComparator(this.#range), newVersionList, compareCost);
+    } else if (sortOrder === 'descend') {
+      versions = Array.isArray(versions) ? versions.reverse() : yield* reverseInSteps(versions);
     }
-    if (this.#range.sortOrder !== 'descend') return versions;
-    return Array.isArray(versions) ? versions.reverse() : reverseInSteps(versions);
+    const more = limit > 0 && versions.length > limit;
+    return { versions: more ? truncate(versions, limit) : versions, more, count };
   }
+}
+
+/** Returns the first `count` versions. A long one, a `VersionList`, is shortened in place. */
+function truncate(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
+  if (versions instanceof VersionList) versions.truncate(count);
+  return Array.isArray(versions) ? versions.slice(0, count) : versions;
 }
 
 function* reverseInSteps(versions: Sequence<KeyVersion>): Steps<Sequence<KeyVersion>> {
@@ -88,7 +101,7 @@ class TopCollector implements Collector {
   readonly #limit: number;
   readonly #compare: Comparator;
   readonly #versions: KeyVersion[] = [];
-  count = 0;
+  #addedCount = 0;
 
   constructor(range: Range) {
     this.#limit = range.limit;
@@ -96,7 +109,7 @@ class TopCollector implements Collector {
   }
 
   add(version: KeyVersion): void {
-    this.count++;
+    this.#addedCount++;
     const top = this.#versions;
     let at = top.length;
     // Equal versions stay in byte order.
@@ -106,8 +119,9 @@ class TopCollector implements Collector {
     top.splice(at, 0, version);
   }
 
-  finish(): Sequence<KeyVersion> {
-    return this.#versions;
+  // biome-ignore lint/correctness/useYield: the versions are already in order
+  *finish(count: number): Steps<Selection> {
+    return { versions: this.#versions, more: this.#addedCount > this.#limit, count };
   }
 }
 

@@ -2,36 +2,22 @@
  * Selects the keys of a RangeRequest, as etcd does. The filters apply first (`range-filters.ts`), then the order, then
  * the limit (`range-collector.ts`). The count covers all keys in the range, even those that a filter rejects.
  *
- * In general, the range is scanned page by page, and entries may be applied between the pages (see `OpenRead`). Three
- * kinds of request have a shortcut:
- *
- * 1. A request with our extension `onlyLockKeys` reads the `LockIndex`, which has the keys of all locks. Only
- *    this shortcut differs from the scan: it counts just those keys, which the extension allows.
- * 2. A count at the current revision comes from the tree of *live* keys, those that exist now.
- * 3. A lock's *queue* is the keys under its prefix, in the order of their creation. A waiter asks for the oldest of
- *    them, or for the one before its own. `QueueCache` has those.
+ * In general, `selectRange` scans the range page by page, and entries may be applied between the pages (see
+ * `OpenRead`). The functions after it answer counts, and the requests of locks, without a scan where they can.
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { emptyBytes } from '../../../base/bytes.ts';
-import type { Sequence } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { Range } from '../commands/command.ts';
 import { type Interval, type Page, requestInterval, sortedByKey } from './key-index.ts';
 import type { KvStore } from './kv-store.ts';
 import { isLockVersion } from './lock-index.ts';
 import { compareKeyAt } from './memory/block.ts';
-import type { KeyVersion } from './memory/key-version.ts';
-import { VersionList } from './memory/version-list.ts';
+import { isTombstone, type KeyVersion } from './memory/key-version.ts';
+import { keepingStore } from './open-read.ts';
 import { Queue } from './queue-cache.ts';
-import { type Collector, createCollector, versionsMovedPerStep } from './range-collector.ts';
+import { createCollector, type Selection, versionsMovedPerStep } from './range-collector.ts';
 import { isFiltered, passesFilters } from './range-filters.ts';
-
-/** The selected versions, before they are copied into a response. */
-export interface Selection {
-  readonly versions: Sequence<KeyVersion>;
-  readonly more: boolean;
-  readonly count: number;
-}
 
 export function defaultRange(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes): Range {
   return {
@@ -58,90 +44,106 @@ const indexedLocksMax = 2_048;
 
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. A command that is being applied
- * passes `LATEST_REVISION`. During any other read, writes may be applied between the steps. The live keys are then no
- * longer those of `revision`, so `isLatest` is checked again after each pause.
+ * passes `LATEST_REVISION`. During any other read, writes may be applied between the steps.
  */
 export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
-  const { index, revisions, keysPerStep } = kv;
   const interval = requestInterval(range);
-  // Shortcut 1: the keys of locks.
+  // The keys of locks have an index of their own.
   const locks = range.onlyLockKeys && !range.countOnly ? findLocks(kv, interval, revision) : undefined;
-  if (locks !== undefined) {
-    const collector = createCollector(range);
-    for (const version of locks) if (passesFilters(range, version)) collector.add(version);
-    return yield* finishSelection(range, collector, locks.length);
-  }
-  // Shortcut 2: the count.
-  const liveCount = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
-  const wasLatest = liveCount !== undefined;
-  if (wasLatest && (liveCount === 0 || range.countOnly)) return onlyCount(liveCount);
-  // Shortcut 3: one key of a long queue.
-  if (wasLatest && liveCount > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
-    if (index.queues.get(interval.from) === undefined && liveCount <= index.queues.keysMax) {
-      yield* holdingBackSweeps(buildQueue(kv, range, interval, revision));
-    }
-    // The cache reflects the current revision, which may have advanced during the previous steps.
-    const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;
-    const selection = queue && selectFromQueue(queue, range, liveCount);
+  if (locks !== undefined) return yield* selectAmong(locks, range);
+
+  // The index counts the *live* keys, those that exist now, without visiting them.
+  const liveCount = kv.revisions.isLatest(revision) ? kv.index.countLive(interval) : undefined;
+  if (range.countOnly || liveCount === 0) return onlyCount(liveCount ?? (yield* countAt(kv, interval, revision)));
+
+  // Each waiter in a lock's long queue asks for one key of it, and must not scan them all.
+  if (liveCount !== undefined && liveCount > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
+    if (shouldCacheQueue(kv, interval, liveCount)) yield* cacheQueue(kv, range, interval, revision);
+    const selection = selectFromQueue(kv, range, interval, revision, liveCount);
     if (selection !== undefined) return selection;
   }
-  // The scan. `collector.remaining` is how many more keys it needs: at first the limit plus one, which shows `more`, or
-  // infinity if it must sort or filter all. The scan can stop at 0, but only if the count is known without it.
-  let rest: Interval | undefined = interval;
+
+  // The scan can stop once the collector needs no more keys, but only if the count is known without it.
   const collector = createCollector(range);
-  const mayEndEarly = range.countOnly || collector.remaining < Number.POSITIVE_INFINITY;
-  let knownCount = liveCount;
-  if (!wasLatest && mayEndEarly) knownCount = yield* countAtRevision(kv, interval, revision);
-  if (range.countOnly && knownCount !== undefined) return onlyCount(knownCount);
+  const mayStopEarly = Number.isFinite(collector.remaining);
+  const knownCount = liveCount ?? (mayStopEarly ? yield* countByUndoing(kv, interval, revision) : undefined);
   const hasFilters = isFiltered(range);
   let scannedCount = 0;
-  while (rest !== undefined) {
-    const page: Page = revisions.isLatest(revision)
-      ? index.livePage(rest, Math.min(keysPerStep, collector.remaining))
-      : index.pageAt(rest, revision, keysPerStep);
+  for (let rest: Interval | undefined = interval; rest !== undefined;) {
+    const page = readPage(kv, rest, revision, collector.remaining);
     scannedCount += page.versions.length;
     for (const version of page.versions) if (!hasFilters || passesFilters(range, version)) collector.add(version);
     rest = page.rest;
     if (knownCount !== undefined && collector.remaining <= 0) break;
     if (rest !== undefined) yield;
   }
-  const count = knownCount ?? scannedCount;
-  return range.countOnly ? onlyCount(count) : yield* finishSelection(range, collector, count);
+  return yield* collector.finish(knownCount ?? scannedCount);
+}
+
+/** Writes may have been applied since the last page. The live keys are then no longer those of `revision`. */
+function readPage({ index, revisions, keysPerStep }: KvStore, rest: Interval, revision: number, needed: number): Page {
+  if (revisions.isLatest(revision)) return index.livePage(rest, Math.min(keysPerStep, needed));
+  return index.pageAt(rest, revision, keysPerStep);
+}
+
+/** Like `selectRange` for a single key, which needs no steps, sorting or limit. */
+export function selectKey({ index, revisions }: KvStore, range: Range, revision: number): Selection {
+  const { key } = range;
+  const version = revisions.isLatest(revision) ? index.live(key) : index.valueAt(key, revision);
+  if (version === undefined) return onlyCount(0);
+  const isIncluded = !range.countOnly && passesFilters(range, version);
+  return { versions: isIncluded ? [version] : [], more: false, count: 1 };
 }
 
 function onlyCount(count: number): Selection {
   return { versions: [], more: false, count };
 }
 
-/**
- * A sweep waits for an open read until that yields `storeNotNeeded`, as a long sort does. The scan may follow and need
- * old versions, so this runs `steps` without passing that value on.
- */
-function* holdingBackSweeps(steps: Steps<void>): Steps<void> {
-  while (steps.next().done !== true) yield;
+/** Counts the keys at a revision that is not the latest. */
+function* countAt(kv: KvStore, interval: Interval, revision: number): Steps<number> {
+  const known = yield* countByUndoing(kv, interval, revision);
+  if (known !== undefined) return known;
+  let count = 0;
+  for (let rest: Interval | undefined = interval; rest !== undefined;) {
+    const page: Page = kv.index.pageAt(rest, revision, kv.keysPerStep);
+    count += page.versions.length;
+    rest = page.rest;
+    if (rest !== undefined) yield;
+  }
+  return count;
 }
 
 /**
- * Returns undefined if the scan must find the key. The cache has all keys under the prefix, so for the lock `a` it may
- * find a key of the lock `a/b`, which the filter `lockNameLength` rejects.
+ * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where
+ * every page is read at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper,
+ * or while a command is partly applied: the index has its changes, but `changesAfter` does not.
  */
-function selectFromQueue(queue: Queue, range: Range, count: number): Selection | undefined {
-  const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
-  if (version === undefined) return { versions: [], more, count };
-  return passesFilters(range, version) ? { versions: [version], more, count } : undefined;
+function* countByUndoing(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
+  const { index, history, keysPerStep } = kv;
+  const { hasPendingChanges } = history.revisions;
+  // `changesAfter` fixes its last revision in this same step, so writes during the pauses affect neither.
+  let count = index.countLive(interval);
+  if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
+  const pauses = new PauseCounter(keysPerStep);
+  for (const change of changesAfter(history, revision)) {
+    const isCreation = change.version === 1;
+    if ((isCreation || isTombstone(change)) && isInInterval(interval, change)) count += isCreation ? -1 : 1;
+    if (pauses.due()) yield;
+  }
+  return count;
 }
 
-function* finishSelection(range: Range, collector: Collector, count: number): Steps<Selection> {
-  const versionsOrSteps = collector.finish();
-  const sorted = 'next' in versionsOrSteps ? yield* versionsOrSteps : versionsOrSteps;
-  const more = range.limit > 0 && collector.count > range.limit;
-  return { versions: more && sorted.length > range.limit ? truncate(sorted, range.limit) : sorted, more, count };
+/** Unlike a scan, this counts only the lock keys, which our extension `onlyLockKeys` allows. */
+function selectAmong(locks: readonly KeyVersion[], range: Range): Steps<Selection> {
+  const collector = createCollector(range);
+  for (const version of locks) if (passesFilters(range, version)) collector.add(version);
+  return collector.finish(locks.length);
 }
 
 /**
  * Returns the interval's lock keys at the revision, or undefined if a scan must find them. The index has only the lock
  * keys that exist now. One that existed only at the revision has changed since, so the keys of all later changes are
- * examined too. That fails while a command is partly applied: the index has its changes, but `changesAfter` does not.
+ * examined too. That fails while a command is partly applied, as in `countByUndoing`.
  */
 function findLocks({ index, history }: KvStore, interval: Interval, revision: number): KeyVersion[] | undefined {
   const { revisions } = history;
@@ -162,60 +164,14 @@ function* changesAfter(history: KvStore['history'], revision: number): Generator
   }
 }
 
-/**
- * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where
- * every page is read at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper,
- * or while a command is partly applied, as in `findLocks`.
- */
-function* countAtRevision(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
-  const { index, history, keysPerStep } = kv;
-  const { hasPendingChanges } = history.revisions;
-  // `changesAfter` fixes its last revision in this same step, so writes during the pauses affect neither.
-  let count = index.countLive(interval);
-  if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
-  const pauses = new PauseCounter(keysPerStep);
-  for (const change of changesAfter(history, revision)) {
-    // Undo each deletion (version 0) and creation (version 1).
-    if (change.version <= 1 && isInInterval(interval, change)) count += change.version === 0 ? 1 : -1;
-    if (pauses.due()) yield;
-  }
-  return count;
-}
-
 function isInInterval({ from, to }: Interval, { block, at }: KeyVersion): boolean {
   return compareKeyAt(block, at, from, 0) >= 0 && (to === undefined || compareKeyAt(block, at, to, 0) < 0);
 }
 
-/** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
-function* buildQueue(kv: KvStore, range: Range, interval: Interval, revision: number): Steps<void> {
-  const { index, revisions } = kv;
-  const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
-  const { versions } = yield* selectRange(kv, all, revision);
-  const queue = new Queue(index.keys);
-  const pauses = new PauseCounter(versionsMovedPerStep);
-  for (const version of versions) {
-    queue.push(version);
-    if (pauses.due()) yield;
-  }
-  if (revisions.isLatest(revision)) index.queues.set(interval.from, queue);
-}
-
-/** Like `selectRange` for a single key, which needs no steps, sorting or limit. */
-export function selectKey({ index, revisions }: KvStore, range: Range, revision: number): Selection {
-  const { key } = range;
-  const version = revisions.isLatest(revision) ? index.live(key) : index.valueAt(key, revision);
-  if (version === undefined) return onlyCount(0);
-  const isIncluded = !range.countOnly && passesFilters(range, version);
-  return { versions: isIncluded ? [version] : [], more: false, count: 1 };
-}
-
-/** Returns the first `count` versions of a collector's result. A long one, a `VersionList`, is shortened in place. */
-function truncate(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
-  if (versions instanceof VersionList) versions.truncate(count);
-  return Array.isArray(versions) ? versions.slice(0, count) : versions;
-}
-
-/** Whether the request asks for one key by create revision: the oldest, or the newest up to a given revision. */
+/**
+ * A lock's *queue* is the keys under its prefix, in the order of their creation. A waiter asks for one of them: the
+ * oldest, or the newest up to a given revision. `QueueCache` answers both.
+ */
 function isQueueQuery(range: Range): boolean {
   const { limit, sortTarget, sortOrder, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
   if (limit !== 1 || sortTarget !== 'create' || minModRevision || maxModRevision || minCreateRevision) return false;
@@ -227,4 +183,40 @@ function isQueueQuery(range: Range): boolean {
  */
 function isQueuePrefix({ from, to }: Interval): boolean {
   return from.endsWith('/') && to === `${from.slice(0, -1)}0`;
+}
+
+function shouldCacheQueue({ index }: KvStore, { from }: Interval, liveCount: number): boolean {
+  return index.queues.get(from) === undefined && liveCount <= index.queues.keysMax;
+}
+
+/** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
+function* cacheQueue(kv: KvStore, range: Range, interval: Interval, revision: number): Steps<void> {
+  const { index, revisions } = kv;
+  const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
+  // If this fails to fill the cache, the caller scans, and may need old versions.
+  const { versions } = yield* keepingStore(selectRange(kv, all, revision));
+  const queue = new Queue(index.keys);
+  const pauses = new PauseCounter(versionsMovedPerStep);
+  for (const version of versions) {
+    queue.push(version);
+    if (pauses.due()) yield;
+  }
+  if (revisions.isLatest(revision)) index.queues.set(interval.from, queue);
+}
+
+/** Returns undefined if the scan must find the key. */
+function selectFromQueue(
+  { index, revisions }: KvStore,
+  range: Range,
+  { from }: Interval,
+  revision: number,
+  count: number,
+): Selection | undefined {
+  // The cache reflects the current revision, which may have advanced while it was filled.
+  const queue = revisions.isLatest(revision) ? index.queues.get(from) : undefined;
+  if (queue === undefined) return undefined;
+  const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
+  if (version === undefined) return { versions: [], more, count };
+  // For the lock `a`, this may be a key of the lock `a/b`, which the filter `lockNameLength` rejects.
+  return passesFilters(range, version) ? { versions: [version], more, count } : undefined;
 }

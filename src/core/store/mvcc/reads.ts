@@ -11,7 +11,8 @@ import { responseSize } from '../quota.ts';
 import { type Interval, type Page, requestInterval } from './key-index.ts';
 import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
 import type { KeyVersion } from './memory/key-version.ts';
-import { type Selection, selectKey, selectRange } from './range.ts';
+import { selectKey, selectRange } from './range.ts';
+import type { Selection } from './range-collector.ts';
 import { isSmallResult, toKeyValues, withLazyKvs } from './results.ts';
 import { LATEST_REVISION } from './revision.ts';
 

@@ -2,12 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { runToCompletion, type Steps } from '../../../../src/base/steps.ts';
-import {
-  eventsPerPullMax,
-  type PullResult,
-  WatchHub,
-  type WatchRejection,
-} from '../../../../src/core/state/watch/hub.ts';
+import { eventsPerPullMax } from '../../../../src/core/state/watch/event-reader.ts';
+import { type PullResult, WatchHub, type WatchRejection } from '../../../../src/core/state/watch/hub.ts';
 import { Watcher, type WatchSpec } from '../../../../src/core/state/watch/watcher.ts';
 import { type EventView, type LargeRevisionEvents, toEventViews } from '../../../../src/core/store/mvcc/events.ts';
 import { spec, TestHistory } from './test-history.ts';

@@ -12,7 +12,7 @@ import { loadStateInSteps } from '../../../../src/core/state/state-loader.ts';
 import { StateMachine } from '../../../../src/core/state/state-machine.ts';
 import type { BackendRecord } from '../../../../src/core/store/backend.ts';
 import { allocSortScratch, KeySort } from '../../../../src/core/store/load/key-sort.ts';
-import { KeyIndex } from '../../../../src/core/store/mvcc/key-index.ts';
+import { KeyTable } from '../../../../src/core/store/mvcc/memory/key-table.ts';
 import { writeUint64, writeWord } from '../../../../src/core/store/records/fields.ts';
 import { type MetaRecord, metaRecord } from '../../../../src/core/store/records/meta-record.ts';
 import { sealRecord } from '../../../../src/core/store/records/records.ts';
@@ -94,12 +94,12 @@ describe('a loaded state', () => {
       driver.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
       const keyAt = (n: number): string => String.fromCharCode(48 + (n >> 5), 48 + (n & 31)).padEnd(length, '-');
       for (let n = 0; n < 701; n++) driver.do(put(keyAt(n), '', { lease: 5n }));
-      const restore = vi.spyOn(KeyIndex.prototype, 'restore');
+      const restore = vi.spyOn(KeyTable.prototype, 'restore');
       const attach = vi.spyOn(Lessor.prototype, 'attach');
       expect(loadInShortSteps(driver.machine, 198).keyCount).toBe(701);
       expect(attach).toHaveBeenCalledTimes(701);
       attach.mockRestore();
-      const max = Math.max(...restore.mock.calls.map(([, count]) => count));
+      const max = Math.max(...restore.mock.calls.map(([, , count]) => count));
       restore.mockRestore();
       expect(max).toBe(Math.ceil((100 * 512) / (256 + length)));
     },

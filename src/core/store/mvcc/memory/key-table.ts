@@ -90,6 +90,11 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     return low;
   }
 
+  /** Counts a key's versions before the position (revision, sub). */
+  countBefore(slot: KeySlot, revision: number, sub: number): number {
+    return this.firstAfter(slot, revision, sub - 1);
+  }
+
   /** The value a key had at the end of `revision`, if any. */
   valueAt(slot: KeySlot, revision: number): KeyVersion | undefined {
     let version = this.newest(slot);

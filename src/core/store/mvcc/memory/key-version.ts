@@ -216,3 +216,8 @@ export class KeyVersion {
     return high === 0 ? this.#word(index) : high * TWO_POW_32 + this.#word(index);
   }
 }
+
+/** Whether the version is that of a delete. A put has a `version` of at least 1. */
+export function isTombstone({ version }: KeyVersion): boolean {
+  return version === 0;
+}
