@@ -9,7 +9,7 @@ import type { Index, MemberId, WriteGroup } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { InvalidKind, InvalidMessage } from '../raft/types.ts';
 import type { BackendBatch } from '../store/backend.ts';
-import type { Dispute, Mismatch } from './corruption/digest-comparison.ts';
+import type { Dispute, Mismatch } from './corruption/comparison.ts';
 import type { PeerMessage } from './peer-message.ts';
 
 export interface Ports {

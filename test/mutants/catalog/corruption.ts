@@ -11,8 +11,13 @@ export const corruptionMutants: readonly Mutant[] = [
     edits: [
       edit(
         comparison,
-        'digests.get(voter) === digest)) return digest;',
-        'voter === this.#raft.id || digests.get(voter) === digest)) return digest;',
+        'comparison.digests.set(member, digest);',
+        'comparison.digests.set(member, digest);\n    Object.assign(comparison, { leader: this.#raft.id });',
+      ),
+      edit(
+        'src/core/node/corruption/comparison.ts',
+        'this.digests.get(voter) === digest)) return digest;',
+        "voter === Reflect.get(this, 'leader') || this.digests.get(voter) === digest)) return digest;",
       ),
     ],
     caughtBy: ['D6'],
@@ -39,7 +44,7 @@ export const corruptionMutants: readonly Mutant[] = [
   {
     id: 'Q4',
     what: 'a leader compares once in its term',
-    edits: [edit(comparison, ' && nowMs - termState.lastStartMs < this.#intervalMs(lastIndex))', ')')],
+    edits: [edit(comparison, ' || nowMs - last.startMs >= this.#intervalAfterMs(last);', ';')],
     caughtBy: ['D6'],
     searches: ['sim:states'],
   },

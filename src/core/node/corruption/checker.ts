@@ -33,7 +33,8 @@ import type { DigestMessage, DigestMismatch, DigestRequest } from '../peer-messa
 import type { Diagnostic, Ports } from '../ports.ts';
 import type { ClientRequests } from '../requests/client-requests.ts';
 import type { ProposalResponse } from '../requests/response.ts';
-import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
+import type { Mismatch } from './comparison.ts';
+import { DigestComparison, type DigestReport } from './digest-comparison.ts';
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
 
 /** The error that clients get while service is suspended. `noLeader` is the one on which they try another member. */
