@@ -33,6 +33,13 @@ export interface BatchFallback {
   sendAlone(call: BatchedCall): void;
 }
 
+/** Calls that have timed out or were cancelled together, and the status with which they fail. */
+interface Abandonment {
+  readonly calls: readonly BatchedCall[];
+  readonly code: number;
+  readonly text: string;
+}
+
 /** A member never ends a batch with these codes. They come from a server or proxy that has run none of its calls. */
 const unsupportedCodes: readonly number[] = [
   grpcCodes.unimplemented,
@@ -54,11 +61,9 @@ export class Batch implements StreamSink {
   #timer: Timer | undefined;
   /** When results last arrived. */
   #progressMs = Number.NEGATIVE_INFINITY;
-  /**
-   * The calls whose timeout or cancellation left no call pending, and so cancelled the stream. Only the end of the
-   * stream shows whether they were sent, so `end` rejects them.
-   */
-  readonly #abandoned: { readonly call: BatchedCall; readonly code: number; readonly text: string }[] = [];
+  /** Set if the last pending calls were abandoned. Only the end of the stream shows whether they were sent. */
+  #awaitingEnd: Abandonment | undefined;
+  #hasEnded = false;
 
   /** The calls must have the stream's metadata. */
   constructor(clock: Clock, stream: BatchStream, calls: readonly BatchedCall[], fallback: BatchFallback) {
@@ -109,27 +114,35 @@ export class Batch implements StreamSink {
     this.end(undefined);
   }
 
+  /** The stream calls this when it ends. `message` may have ended the batch before, and only the first end counts. */
   end(failure: CallFailure | undefined): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     this.#timer?.cancel();
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
     // The results of earlier batches on this stream count too.
     const hasResults = this.#stream.hasResponded;
     const isSent = hasResults || failure?.sent !== false;
-    for (const { call, code, text } of this.#abandoned.splice(0)) call.reject(new CallFailure(code, text, isSent));
+    const isRefused = !hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode);
+    if (this.#awaitingEnd !== undefined) rejectAbandoned(this.#awaitingEnd, isSent);
     const calls = [...this.#pending.values()];
     this.#pending.clear();
-    if (!hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode)) {
-      // The server has refused the batch as a whole, so its calls are safe to send again.
-      this.#fallback.onUnsupported();
-      for (const call of calls) this.#fallback.sendAlone(call);
-    } else if (!isSent) {
-      for (const call of calls) call.reject(failure);
-    } else {
-      // The calls may have run, so they are not sent again. If no result has ever arrived on this stream, a proxy that
-      // routes by path may have passed the batch to another service. Later calls then avoid batches.
-      if (!hasResults && calls.length > 0) this.#fallback.onUnsupported();
-      for (const call of calls) call.reject(toUnknownOutcome(failure));
-    }
+    if (isRefused) this.#sendEachAlone(calls);
+    else if (!isSent) for (const call of calls) call.reject(failure);
+    else if (calls.length > 0) this.#rejectInDoubt(calls, failure);
+  }
+
+  /** The server has refused the batch as a whole, so its calls are safe to send again. */
+  #sendEachAlone(calls: readonly BatchedCall[]): void {
+    this.#fallback.onUnsupported();
+    for (const call of calls) this.#fallback.sendAlone(call);
+  }
+
+  /** The calls may have run, so they are not sent again. */
+  #rejectInDoubt(calls: readonly BatchedCall[], failure: CallFailure | undefined): void {
+    // A proxy that routes by path may have passed the batch to another service. Later calls then avoid batches.
+    if (!this.#stream.hasResponded) this.#fallback.onUnsupported();
+    for (const call of calls) call.reject(toUnknownOutcome(failure));
   }
 
   /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */
@@ -155,12 +168,16 @@ export class Batch implements StreamSink {
     if (calls.length === 0) return;
     for (const index of indexes) this.#pending.delete(index);
     if (this.#pending.size > 0) {
-      for (const call of calls) call.reject(new CallFailure(code, text, true));
+      rejectAbandoned({ calls, code, text }, true);
       return;
     }
-    this.#abandoned.push(...calls.map((call) => ({ call, code, text })));
+    this.#awaitingEnd = { calls, code, text };
     this.#stream.cancel();
   }
+}
+
+function rejectAbandoned({ calls, code, text }: Abandonment, isSent: boolean): void {
+  for (const call of calls) call.reject(new CallFailure(code, text, isSent));
 }
 
 function deadlineMs({ startMs, options }: BatchedCall): number {

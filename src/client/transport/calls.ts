@@ -6,21 +6,14 @@
  *    not to have been applied. A call is *in doubt* once any of its attempts may have been applied.
  * 3. `#attempt` sends the request to the member that the `Balancer` chooses, and tells the balancer how that went.
  *
- * A call that times out in flight has an unknown outcome, which is worse than a definite failure. So the limits on time
- * avoid sending late, and waiting long for one member:
- *
- *     when                    rule
- *     after a permit's wait   The call fails unsent if little of its time is left (`waitForPermit`).
- *     during an attempt       A call that can be repeated elsewhere waits `attemptMsMax` for its response to begin.
- *     after a timeout         The member counts as failed once it has been silent for `unresponsiveMsMin`.
- *     before a retry          The call gives up if its backoff would leave no more than `attemptMsMin`.
- *
- * `deadline.timeoutMs` is always the time that is left, and shrinks while the call runs.
+ * A call that times out in flight has an unknown outcome, which is worse than a definite failure. So each layer avoids
+ * sending a call that has little time left.
  * Invariants: K7 (each call has its own result).
  */
 
+import { withAnySignal } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
-import type { Clock } from '../clock.ts';
+import { type Clock, sleep } from '../clock.ts';
 import { Deadline } from '../deadline.ts';
 import {
   CallFailure,
@@ -36,12 +29,13 @@ import {
   withFlags,
 } from '../errors.ts';
 import { isResponse, Limiter } from '../limiter.ts';
-import { retry } from '../retry.ts';
 import type { Duration } from '../values.ts';
 import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, type WireCall, wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
 import type { Channel, Metadata } from './channel.ts';
+import { ReadLimiter } from './read-limiter.ts';
+import { SilentMembers } from './silent-members.ts';
 import type { Tokens } from './tokens.ts';
 import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
@@ -86,13 +80,6 @@ interface ActiveCall {
   readonly deadline: Deadline;
 }
 
-/** How long calls have waited for a member without any response, in monotonic ms. */
-interface UnresponsiveTime {
-  readonly waitedMs: number;
-  /** When `waitedMs` was last updated. */
-  readonly untilMs: number;
-}
-
 /** How long to wait for a response to begin if another member is available. Its end may take the whole timeout. */
 const attemptMsMax = 3_000;
 /**
@@ -100,8 +87,6 @@ const attemptMsMax = 3_000;
  * failure into an unknown outcome.
  */
 const attemptMsMin = 50;
-/** A member is considered failed after this long without a response, over one or several attempts. */
-const unresponsiveMsMin = 1_000;
 /** A call that fails this long after its deadline was held up by a pause of the process. */
 const lateMsMax = 1_000;
 const backoffMsMin = 20;
@@ -109,13 +94,6 @@ const backoffMsMax = 500;
 /** The capacity of each limiter. A call takes one unit, and another for each `bytesPerCall` of its request. */
 const callsInFlightMax = 256;
 const bytesPerCall = 32 * 1024;
-/**
- * The size of a response is not known in advance, so the reads' capacity follows the size of recent responses, down to
- * this minimum. That size starts at `initialReadBytes`, and shrinks by `readBytesDecay` with each smaller response.
- */
-const readsInFlightMin = 16;
-const initialReadBytes = 8 * bytesPerCall;
-const readBytesDecay = 0.75;
 const requireLeader: Metadata = { hasleader: 'true' };
 const smallCalls: readonly CallName[] = [
   'put',
@@ -135,11 +113,8 @@ export class Calls {
   readonly #closed: AbortSignal;
   readonly #urgentLimiter: Limiter;
   readonly #writeLimiter: Limiter;
-  readonly #readLimiter: Limiter;
-  /** The size of the largest recent response to a read. */
-  #readBytes = initialReadBytes;
-  /** A channel's entry is deleted whenever the channel responds. */
-  readonly #unresponsive = new WeakMap<Channel, UnresponsiveTime>();
+  readonly #reads: ReadLimiter;
+  readonly #silentMembers: SilentMembers;
 
   /** No request is sent after `closed` has aborted. */
   constructor(
@@ -156,7 +131,8 @@ export class Calls {
     this.#context = { clock, timeoutMs, closed };
     this.#urgentLimiter = new Limiter(clock, callsInFlightMax);
     this.#writeLimiter = new Limiter(clock, callsInFlightMax);
-    this.#readLimiter = new Limiter(clock, readsInFlightMax(initialReadBytes));
+    this.#reads = new ReadLimiter(clock, callsInFlightMax, bytesPerCall);
+    this.#silentMembers = new SilentMembers(clock);
   }
 
   /** Whether a member has ever responded. Until then, the endpoints or the certificates may be wrong. */
@@ -179,7 +155,7 @@ export class Calls {
     if (!limiter.tryAcquire(weight)) await this.waitForPermit(limiter, weight, deadline);
     // A batch is one stream, and gets one stream's share of the bandwidth. Large responses would queue up in it, and
     // the last would be late. So reads are not batched while their responses are large.
-    const expectsLarge = limiter === this.#readLimiter && this.#readBytes > bytesPerCall;
+    const expectsLarge = limiter === this.#reads.limiter && this.#reads.areResponsesLarge;
     const isSmall = !expectsLarge && isSmallCall(name, request);
     // While calls get responses, the limiter extends the default timeouts of those that wait for a permit.
     let hasResponse = true;
@@ -210,12 +186,9 @@ export class Calls {
 
   /** Waits for the limiter's permit for a call, or for an operation of several. */
   async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
-    const { signal, isStrict, timeoutMs: leftBeforeMs } = deadline;
+    const { signal } = deadline;
+    const neededMs = minimumToSendMs(deadline);
     const hasPermit = await limiter.wait(weight, deadline);
-    // A call that is sent with almost no time left would time out with an unknown outcome, so it fails unsent instead.
-    // That is common with the default timeout (not `isStrict`): in an outage, the calls ahead time out and return their
-    // permits just before this call's time ends. Such a call needs a quarter of the time that it had before the wait.
-    const neededMs = isStrict ? Math.min(attemptMsMin, leftBeforeMs / 2) : leftBeforeMs / 4;
     if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
@@ -249,34 +222,26 @@ export class Calls {
 
   #limiterFor({ isUrgent, kind }: CallPlan): Limiter {
     if (isUrgent === true) return this.#urgentLimiter;
-    return kind === 'read' ? this.#readLimiter : this.#writeLimiter;
+    return kind === 'read' ? this.#reads.limiter : this.#writeLimiter;
   }
 
-  #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, call: ActiveCall): Promise<ResponseOf<N>> {
+  async #send<N extends CallName>(wire: WireCall<N>, body: Uint8Array, call: ActiveCall): Promise<ResponseOf<N>> {
     const { plan, deadline } = call;
-    const { signal } = deadline;
     let previous: LeaseError | undefined;
-    // Once this is true it stays so, because `#toCallerError` passes it on to each later error.
-    let inDoubt = false;
-    // `retry` calls this after each failed attempt. It throws the call's final error, or returns the backoff.
-    const giveUpOrBackOff = (cause: unknown, failures: number): number => {
-      const error = this.#toCallerError(cause, plan.kind, signal, inDoubt);
-      const leftMs = deadline.atMs - this.#clock.monotonicMs();
-      // A member without a leader may delay new connections, so the time can run out before a retry is sent. The
-      // previous error then tells the caller more than this timeout does. An unsent retry adds no doubt to it.
-      const ranOutUnsent = leftMs <= attemptMsMin && !(cause instanceof CallFailure && cause.sent);
-      if (ranOutUnsent && previous?.code === 'no_leader' && isOutOfTime(error)) throw previous;
-      previous = error;
-      inDoubt = error.mayHaveApplied;
-      const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
-      const mayRetry = this.#isRetryable(error) && !(plan.kind === 'once' && inDoubt);
-      const isTooLate = delayMs + attemptMsMin >= leftMs;
-      if (!mayRetry || isTooLate) throw mentionProcessPause(error, /* overdueMs */ -leftMs);
-      return delayMs;
-    };
-    return retry(this.#context, { signal, pauseMs: giveUpOrBackOff }, async () =>
-      wire.decode(await this.#attempt(wire.path, body, call, inDoubt)),
-    );
+    for (let failures = 0; ; failures++) {
+      const inDoubt = previous?.mayHaveApplied ?? false;
+      try {
+        return wire.decode(await this.#attempt(wire.path, body, call, inDoubt));
+      } catch (cause) {
+        const error = this.#toCallerError(cause, plan.kind, deadline.signal, inDoubt);
+        const leftMs = deadline.atMs - this.#clock.monotonicMs();
+        const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
+        const isTooLate = delayMs + attemptMsMin >= leftMs;
+        if (isTooLate || !this.#mayRetry(error, plan.kind)) throw finalError(error, cause, previous, leftMs);
+        previous = error;
+        await withAnySignal([deadline.signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
+      }
+    }
   }
 
   async #attempt(path: string, body: Uint8Array, call: ActiveCall, inDoubt: boolean): Promise<Uint8Array> {
@@ -301,28 +266,28 @@ export class Calls {
     plan.onAttempt?.(inDoubt);
     try {
       const response = await channel.unary(path, body, { metadata, timeoutMs: beginMs, wholeMs, signal, isSmall });
-      if (this.#limiterFor(plan) === this.#readLimiter) this.#adaptReadCapacity(response.length);
-      this.#unresponsive.delete(channel);
+      if (this.#limiterFor(plan) === this.#reads.limiter) this.#reads.onResponse(response.length);
+      this.#silentMembers.forget(channel);
       this.#balancer.reportSuccess(channel, plan.withoutLeader);
       return response;
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {
-        // This error only describes the member, so the call's kind does not matter. `#send` makes the caller's error.
-        const error = toLeaseError(failure, 'write');
         if (failure.grpcCode === grpcCodes.unimplemented) features?.record(path, false);
-        if (error.code === 'timeout') this.#recordTimeout(channel, sentMs, beginMs, error);
-        else {
-          this.#unresponsive.delete(channel);
-          this.reportError(channel, metadata, error);
-        }
+        this.#judgeMember(channel, metadata, failure, sentMs, beginMs);
       }
       throw failure;
     }
   }
 
-  #adaptReadCapacity(responseBytes: number): void {
-    this.#readBytes = Math.max(responseBytes, readBytesDecay * this.#readBytes);
-    this.#readLimiter.capacity = readsInFlightMax(this.#readBytes);
+  /** Tells the balancer what a failed attempt says about its member, for which the call's kind does not matter. */
+  #judgeMember(channel: Channel, metadata: Metadata, failure: CallFailure, sentMs: number, allowedMs: number): void {
+    const error = toLeaseError(failure, 'write');
+    if (error.code !== 'timeout') {
+      this.#silentMembers.forget(channel);
+      this.reportError(channel, metadata, error);
+    } else if (this.#silentMembers.recordTimeout(channel, sentMs, allowedMs) === 'failed') {
+      this.#balancer.reportFailure(channel, error);
+    }
   }
 
   #awaitVerification(channel: Channel, verifying: Promise<void>, limit: WaitLimit): Promise<void> {
@@ -330,23 +295,8 @@ export class Calls {
     return waitWithLimit(this.#clock, verifying, limit, () => `no response from ${channel.endpoint} in time`);
   }
 
-  /**
-   * A timeout need not be the member's fault, because the caller may have allowed very little time. So the waits are
-   * added up, and the member counts as failed once they reach `unresponsiveMsMin` without any response. One attempt
-   * that was allowed that long is enough, whatever wait was measured for it.
-   */
-  #recordTimeout(channel: Channel, sentMs: number, allowedMs: number, error: LeaseError): void {
-    const nowMs = this.#clock.monotonicMs();
-    const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
-    // Concurrent calls wait during the same time, so only the part after `untilMs` is added.
-    const total = { waitedMs: waitedMs + Math.max(0, nowMs - Math.max(sentMs, untilMs)), untilMs: nowMs };
-    this.#unresponsive.set(channel, total);
-    if (Math.max(allowedMs, total.waitedMs) < unresponsiveMsMin) return;
-    this.#unresponsive.delete(channel);
-    this.#balancer.reportFailure(channel, error);
-  }
-
-  #isRetryable(error: LeaseError): boolean {
+  #mayRetry(error: LeaseError, kind: CallKind): boolean {
+    if (kind === 'once' && error.mayHaveApplied) return false;
     if (needsNewToken(error)) return this.#tokens?.renewable === true;
     // After a recovery, the cluster rejects locks for longer than a call's timeout, so retries here would not help. A
     // lock repeats the call itself, and can then tell the user why it waits.
@@ -367,6 +317,26 @@ export class Calls {
   }
 }
 
+/**
+ * The time that a call must still have after its wait for a permit, which begins now. With less, it fails unsent.
+ * `deadline.timeoutMs` is the time that is left.
+ */
+function minimumToSendMs({ isStrict: isChosenByCaller, timeoutMs: leftMs }: Deadline): number {
+  // A caller may choose less than `attemptMsMin`, and its call must still be sent after a short wait.
+  if (isChosenByCaller) return Math.min(attemptMsMin, leftMs / 2);
+  // In an outage, the calls ahead have the same default timeout, and return their permits just before this one's ends.
+  return leftMs / 4;
+}
+
+/** The error of a call whose last attempt failed with `cause`, which `error` describes. `leftMs` may be negative. */
+function finalError(error: LeaseError, cause: unknown, previous: LeaseError | undefined, leftMs: number): LeaseError {
+  // A member without a leader may delay new connections, so the time can run out before a retry is sent. The previous
+  // error then tells the caller more than this timeout does. An unsent retry adds no doubt to it.
+  const wasSent = cause instanceof CallFailure && cause.sent;
+  const ranOutUnsent = !wasSent && leftMs <= attemptMsMin && isOutOfTime(error);
+  return ranOutUnsent && previous?.code === 'no_leader' ? previous : mentionProcessPause(error, -leftMs);
+}
+
 /** Whether the error has a code with which waits for a connection or a response end. */
 function isOutOfTime({ code }: LeaseError): boolean {
   return code === 'timeout' || code === 'unavailable';
@@ -383,8 +353,4 @@ function mentionProcessPause(error: LeaseError, overdueMs: number): LeaseError {
 /** A `range` without an end reads a single key. */
 function isSmallCall(name: CallName, request: object): boolean {
   return name === 'range' ? !(request as RequestOf<'range'>).rangeEnd?.length : smallCalls.includes(name);
-}
-
-function readsInFlightMax(responseBytes: number): number {
-  return Math.max(readsInFlightMin, Math.min(callsInFlightMax, (callsInFlightMax * bytesPerCall) / responseBytes));
 }

@@ -14,9 +14,10 @@ import { systemClock, timerMsMax } from '../clock.ts';
 import { CallFailure, grpcCodes, isFromMember } from '../errors.ts';
 import { BatchingChannel } from './batching-channel.ts';
 import type { Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
+import type { Dialer, MemberConnection } from './connection-set.ts';
 import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { addressesOption, channelTarget, KnownAddresses } from './endpoint-resolver.ts';
-import { type Dialer, type MemberConnection, ReconnectingChannel } from './reconnecting-channel.ts';
+import { ReconnectingChannel } from './reconnecting-channel.ts';
 import { type ClientTls, loadClientTls, sentServerName, type TlsOptions } from './tls.ts';
 import { TlsDiagnosis } from './tls-diagnosis.ts';
 
