@@ -1,18 +1,17 @@
 /**
  * Provides the sessions of locks and elections whose caller supplies none: one for each TTL. A session is *active*
  * while any lock has a `SessionHandle` to it, and its lease is then renewed. After the last handle is released, it is
- * *idle* for a few seconds, so that the next lock needs no grant, and then its lease is revoked. An idle lease is not
- * renewed, and so does not keep the process running.
+ * *idle* for a few seconds, so that the next lock needs no grant (`IdleSessions`).
  */
-import { onAbort, unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../abort.ts';
 import { inBackground } from '../background.ts';
-import { elapsedMs, type Timer } from '../clock.ts';
+import { elapsedMs } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import { keepAliveOnce } from '../lease/keep-alive.ts';
 import { createLease, type LeaseParts } from '../lease/lease.ts';
-import type { Granted } from '../lease/lease-calls.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
+import { IdleSessions } from './idle-sessions.ts';
 import { defaultSessionTtl, Session } from './session.ts';
 import { lostError } from './wait.ts';
 
@@ -34,30 +33,23 @@ export interface SessionHandle {
   discard(): void;
 }
 
+/** A renewal in progress. `stop` cancels it, because its listener would keep the lease renewed after its last use. */
+interface Renewal {
+  readonly done: Promise<void>;
+  readonly stop: AbortController;
+}
+
 interface ActiveSession {
   readonly ttlMs: number;
   /** Resolves when the lease is granted. `session` is set from then on. */
   readonly ready: Promise<Session>;
-  readonly isReused: boolean;
-  renewal: Promise<void> | undefined;
-  /** Cancels `renewal`, whose listener would otherwise keep the lease renewed after its last use. */
-  stopRenewal?: AbortController;
   session: Session | undefined;
+  readonly isReused: boolean;
+  renewal: Renewal | undefined;
+  /** The handles, and the callers that wait for `ready`. */
   refCount: number;
 }
 
-interface IdleLease {
-  /** Its lease is suspended. */
-  readonly session: Session;
-  readonly revokeTimer: Timer;
-}
-
-/**
- * An idle lease is revoked when this part of its TTL has passed since its last renewal. Once half the TTL has passed,
- * the leader writes the lease's remaining time to the log (a checkpoint), which would be wasted on an unused lease.
- */
-const idleTtlFraction = 0.4;
-const idleMsMax = 10_000;
 /**
  * A lock under a new lease begins with its whole TTL. An idle lease is therefore renewed before its next lock is held,
  * unless less than this part of the TTL has passed.
@@ -66,20 +58,18 @@ const freshTtlFraction = 0.01;
 
 export class ImplicitSessions {
   readonly #parts: LeaseParts;
-  /** Both by TTL in ms. */
+  /** The sessions that the next locks will use, by TTL in ms. */
   readonly #active = new Map<number, ActiveSession>();
-  readonly #idle = new Map<number, IdleLease>();
+  readonly #idle: IdleSessions;
 
   constructor(parts: LeaseParts) {
     this.#parts = parts;
-    onAbort(parts.context.closed, () => {
-      for (const { revokeTimer } of this.#idle.values()) revokeTimer.cancel();
-    });
+    this.#idle = new IdleSessions(parts);
   }
 
   /** The IDs of the leases that have no keys, and that the client revokes when it is closed. */
   get idleLeases(): readonly bigint[] {
-    return [...this.#idle.values()].map(({ session }) => session.id);
+    return this.#idle.leaseIds;
   }
 
   /**
@@ -99,13 +89,7 @@ export class ImplicitSessions {
     try {
       return this.#createHandle(entry, entry.session ?? (await unlessAborted(entry.ready, signal)));
     } catch (error) {
-      // The caller has stopped waiting, but the grant may still succeed. Its reference is released then, and the lease
-      // is revoked unless another caller uses it.
-      const abandon = (session: Session): Promise<void> => {
-        if (entry.refCount === 1) this.#forget(entry);
-        return this.#release(entry, session);
-      };
-      void entry.ready.then(abandon, () => {});
+      this.#releaseOnceGranted(entry);
       throw error;
     }
   }
@@ -116,33 +100,26 @@ export class ImplicitSessions {
   }
 
   #reuseIdle(ttlMs: number): ActiveSession | undefined {
-    const idle = this.#idle.get(ttlMs);
+    const idle = this.#idle.take(ttlMs);
     if (idle === undefined) return undefined;
-    const { context, renewer } = this.#parts;
     const { session } = idle;
-    const granted = session.lease.lastConfirmation;
-    // The timer is late if the process was paused.
-    if (this.#remainingIdleMs(granted) <= 0) {
-      this.#revokeIdle(ttlMs);
-      return undefined;
-    }
-    idle.revokeTimer.cancel();
-    this.#idle.delete(ttlMs);
-    session.lease.resume();
     const ready = Promise.resolve(session);
-    const entry: ActiveSession = { ttlMs, ready, isReused: true, renewal: undefined, session, refCount: 0 };
-    if (elapsedMs(context.clock, granted.sent) > freshTtlFraction * granted.ttlMs) {
-      // A failure needs no handling. If the lease is gone, the session's signal aborts. Otherwise it is still valid.
-      const onSettled = (): void => {
-        entry.renewal = undefined;
-      };
-      entry.stopRenewal = new AbortController();
-      entry.renewal = keepAliveOnce(context, renewer, granted.id, { signal: entry.stopRenewal.signal }).then(
-        onSettled,
-        onSettled,
-      );
-    }
+    const entry: ActiveSession = { ttlMs, ready, session, isReused: true, renewal: undefined, refCount: 0 };
+    const granted = session.lease.lastConfirmation;
+    const isFresh = elapsedMs(this.#parts.context.clock, granted.sent) <= freshTtlFraction * granted.ttlMs;
+    if (!isFresh) this.#startRenewal(entry, granted.id);
     return entry;
+  }
+
+  /** A failure needs no handling. If the lease is gone, the session's signal aborts. Otherwise it is still valid. */
+  #startRenewal(entry: ActiveSession, id: bigint): void {
+    const { context, renewer } = this.#parts;
+    const stop = new AbortController();
+    const onSettled = (): void => {
+      entry.renewal = undefined;
+    };
+    const done = keepAliveOnce(context, renewer, id, { signal: stop.signal }).then(onSettled, onSettled);
+    entry.renewal = { done, stop };
   }
 
   #grant(ttlMs: number): ActiveSession {
@@ -150,12 +127,12 @@ export class ImplicitSessions {
       entry.session = new Session(lease);
       return entry.session;
     });
-    const entry: ActiveSession = { ttlMs, ready, isReused: false, renewal: undefined, session: undefined, refCount: 0 };
+    const entry: ActiveSession = { ttlMs, ready, session: undefined, isReused: false, renewal: undefined, refCount: 0 };
     ready.catch(() => this.#forget(entry));
     return entry;
   }
 
-  /** Returns whether it was the active session for its TTL. */
+  /** Keeps later locks from using the session. Returns whether they would have. */
   #forget(entry: ActiveSession): boolean {
     return this.#active.get(entry.ttlMs) === entry && this.#active.delete(entry.ttlMs);
   }
@@ -166,7 +143,7 @@ export class ImplicitSessions {
       session,
       implicit: true,
       isReused: entry.isReused,
-      renewal: entry.renewal,
+      renewal: entry.renewal?.done,
       release: async (settings) => {
         if (released) return;
         released = true;
@@ -178,27 +155,18 @@ export class ImplicitSessions {
 
   async #release(entry: ActiveSession, session: Session, settings?: CallSettings): Promise<void> {
     if (--entry.refCount > 0) return;
-    if (entry.renewal !== undefined) entry.stopRenewal?.abort();
-    const granted = session.lease.lastConfirmation;
-    const idleMs = this.#remainingIdleMs(granted);
-    const wasActive = this.#forget(entry);
+    entry.renewal?.stop.abort();
     // Only a session that is neither discarded nor lost becomes idle.
-    if (!wasActive || !session.held() || idleMs <= 0) return await session.close(settings);
-    const revokeTimer = this.#parts.context.clock.after(idleMs, () => this.#revokeIdle(entry.ttlMs), 'background');
-    this.#idle.set(entry.ttlMs, { session, revokeTimer });
-    session.lease.suspend();
+    const isIdle = this.#forget(entry) && session.held() && this.#idle.tryAdd(entry.ttlMs, session);
+    if (!isIdle) await session.close(settings);
   }
 
-  #remainingIdleMs({ sent, ttlMs }: Granted): number {
-    return Math.min(idleMsMax, idleTtlFraction * ttlMs - elapsedMs(this.#parts.context.clock, sent));
-  }
-
-  #revokeIdle(ttlMs: number): void {
-    const idle = this.#idle.get(ttlMs);
-    if (idle === undefined) return;
-    idle.revokeTimer.cancel();
-    this.#idle.delete(ttlMs);
-    // If this fails, the lease expires.
-    inBackground(() => this.#parts.calls.revoke(idle.session.id)).catch(() => {});
+  /** For a caller that has stopped waiting. The grant may still succeed, and is revoked unless another caller waits. */
+  #releaseOnceGranted(entry: ActiveSession): void {
+    const release = (session: Session): Promise<void> => {
+      if (entry.refCount === 1) this.#forget(entry);
+      return this.#release(entry, session);
+    };
+    void entry.ready.then(release, () => {});
   }
 }
