@@ -4,11 +4,7 @@
  * `peers` that the application names. `planCluster` plans a whole cluster on this machine.
  *
  * A directory that has data keeps the member list of its first start, the *stored* list. The options must fit that
- * list. An address may have changed since, and the member is then reached as follows:
- *
- *     planned by     it advertises       the others get its new address in
- *     `peers`        its new address     --peer-hints, besides which they also dial the address that it advertises
- *     `planCluster`  its stored address  --peer-dial, besides which they dial nothing
+ * list, but a member may have moved to another address since.
  */
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
@@ -47,26 +43,45 @@ interface Peer {
 type StoredUrls = ReadonlyMap<string, string | undefined>;
 
 const loopback = '127.0.0.1';
+const defaultName = 'default';
 
 export async function planMember(options: MemberOptions): Promise<MemberPlan> {
-  const { name = 'default', peers, dataDir, host, port } = options;
-  // A cluster file in the environment is used only if the options fit one: a name, a directory, and no addresses.
-  const usesVariable = options.name !== undefined && dataDir !== undefined && (peers ?? host ?? port) === undefined;
-  const clusterFile = options.clusterFile ?? (usesVariable ? process.env[clusterFileVariable] : undefined);
+  const { peers, dataDir } = options;
+  const clusterFile = options.clusterFile ?? findClusterFileInEnvironment(options);
   if (clusterFile) return planFromFile(options, clusterFile);
-  const flags = revisionFlags(dataDir);
   const stored = await readPeerUrls(dataDir);
   // `planCluster` keeps its members in the subdirectories n1, n2 and so on.
   if (stored.size === 0 && (await readPeerUrls(dataDir && join(dataDir, 'n1'))).size > 0) {
     throw invalidArgument(`${dataDir} has the data of a whole cluster; use startCluster, or another dataDir`);
   }
-  if (peers === undefined) {
-    if (stored.size > 1) {
-      throw invalidArgument(`${dataDir} belongs to a cluster of ${stored.size} members; give its name and peers`);
-    }
-    const self = await localPeer(name, stored.get(name));
-    return await plan(self, [self], options, flags);
+  return await (peers === undefined ? planAlone(options, stored) : planWithPeers(options, peers, stored));
+}
+
+/** The variable is used only if the options fit a cluster file: a name, a directory, and no addresses. */
+function findClusterFileInEnvironment(options: MemberOptions): string | undefined {
+  if (options.name === undefined || options.dataDir === undefined || hasAddresses(options)) return undefined;
+  return process.env[clusterFileVariable];
+}
+
+function hasAddresses({ peers, host, port }: MemberOptions): boolean {
+  return (peers ?? host ?? port) !== undefined;
+}
+
+async function planAlone(options: MemberOptions, stored: StoredUrls): Promise<MemberPlan> {
+  const { name = defaultName, dataDir } = options;
+  if (stored.size > 1) {
+    throw invalidArgument(`${dataDir} belongs to a cluster of ${stored.size} members; give its name and peers`);
   }
+  const self = await localPeer(name, stored.get(name));
+  return await plan(self, [self], options, { advertisedUrl: self.listedUrl });
+}
+
+async function planWithPeers(
+  options: MemberOptions,
+  peers: NonNullable<MemberOptions['peers']>,
+  stored: StoredUrls,
+): Promise<MemberPlan> {
+  const { name = defaultName, dataDir } = options;
   const all = Object.entries(peers).map(([each, address]) => ({
     name: each,
     listedUrl: stored.get(each) ?? toPeerUrl(address),
@@ -79,13 +94,12 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
   if (dataDir === undefined && all.length > 1) {
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
   }
-  if (stored.size > 0) checkSameCluster(self, all, stored, dataDir);
+  if (stored.size === 0) return await plan(self, all, options, { advertisedUrl: self.url });
+  checkSameCluster(self, all, stored, dataDir);
+  // The members start separately, so the `peers` of another may still have this one's old address, and the reverse. So
+  // a member advertises its present address, and takes those of the others only as hints.
   const hints = all.filter((peer) => peer !== self).map((peer) => `${peer.name}=${peer.url}`);
-  return await plan(self, all, options, [
-    ...flags,
-    `--initial-advertise-peer-urls=${self.url}`,
-    ...(stored.size === 0 ? [] : [`--peer-hints=${hints.join()}`]),
-  ]);
+  return await plan(self, all, options, { advertisedUrl: self.url, dialFlag: `--peer-hints=${hints.join()}` });
 }
 
 /**
@@ -102,16 +116,9 @@ function checkSameCluster(self: Peer, all: readonly Peer[], stored: StoredUrls, 
   );
 }
 
-/**
- * A new cluster normally moves its revision up to the clock, so that fencing tokens rise after a loss of data. This is
- * turned off for a temporary directory, whose data is meant to be lost, because tests may expect small revisions.
- */
-function revisionFlags(dataDir: string | undefined): readonly string[] {
-  return dataDir === undefined ? ['--bump-revision-if-new=false'] : [];
-}
-
-async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions, source: string): Promise<MemberPlan> {
-  if ((peers ?? host ?? port) !== undefined) {
+async function planFromFile(options: MemberOptions, source: string): Promise<MemberPlan> {
+  const { name, dataDir } = options;
+  if (hasAddresses(options)) {
     throw invalidArgument('clusterFile has the addresses of all members; omit peers, host and port');
   }
   let file: ClusterFile;
@@ -126,11 +133,7 @@ async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions,
     throw invalidArgument(`name must be one of the members in clusterFile (${names}), but is ${name ?? 'missing'}`);
   }
   if (dataDir === undefined) throw invalidArgument('a member with clusterFile needs a dataDir that outlasts restarts');
-  // This refuses an empty, relative `dataDir` if it meant another directory, with data, at the last start. The ID only
-  // tells that start from those of other clusters.
-  const fileId = String(Object(file.json['member']).id);
-  const problem = await checkWorkingDirectory(dataDir, fileId, self.name);
-  if (problem !== undefined) throw invalidArgument(`dataDir: ${problem}`);
+  await rejectMovedDataDir(dataDir, file, self.name);
   return {
     name: self.name,
     dataDir: resolve(dataDir),
@@ -139,6 +142,16 @@ async function planFromFile({ name, dataDir, peers, host, port }: MemberOptions,
     socketPath: undefined,
     listenPeerUrls: [self.peerUrl],
   };
+}
+
+/**
+ * If the application is started from another working directory, a relative `dataDir` leads to an empty directory. The
+ * member would replace itself, and leave its data behind. So such a start is refused.
+ */
+async function rejectMovedDataDir(dataDir: string, file: ClusterFile, name: string): Promise<void> {
+  const fileId = String(Object(file.json['member']).id);
+  const problem = await checkWorkingDirectory(dataDir, fileId, name);
+  if (problem !== undefined) throw invalidArgument(`dataDir: ${problem}`);
 }
 
 export interface ClusterPlan {
@@ -170,14 +183,14 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   const targets = all.map(({ name, url }) => ({ name, host: loopback, port: Number(new URL(url).port) }));
   const links = partitions ? await PeerLinks.between(targets, loopback) : undefined;
   const planOne = (self: Peer): Promise<MemberPlan> => {
-    // With proxies, every peer is dialed through one. Otherwise only those whose port has changed need an address, and
-    // the flag may be empty.
+    // All members start together, so each can be told exactly where to dial, and the stored list need not change. With
+    // proxies, every peer is dialed through one. Otherwise only those whose port has changed need an address.
     const dialed =
       links === undefined
         ? all.filter((peer) => peer !== self && peer.url !== peer.listedUrl).map(({ name, url }) => `${name}=${url}`)
         : [...links.dialPorts(self.name)].map(([name, port]) => `${name}=http://${loopback}:${port}`);
     const ownOptions = { ...options, dataDir: dataDir && join(dataDir, self.name) };
-    return plan(self, all, ownOptions, [...revisionFlags(dataDir), `--peer-dial=${dialed.join()}`]);
+    return plan(self, all, ownOptions, { advertisedUrl: self.listedUrl, dialFlag: `--peer-dial=${dialed.join()}` });
   };
   try {
     return { members: await Promise.all(all.map(planOne)), links };
@@ -187,12 +200,19 @@ export async function planCluster(options: ClusterOptions): Promise<ClusterPlan>
   }
 }
 
-/** Plans the member `self` of the cluster `all`. `moreFlags` override the flags that are chosen here. */
+/** How the members find each other, although some may have moved. */
+interface Addressing {
+  readonly advertisedUrl: string;
+  /** Tells the member where the others are now. */
+  readonly dialFlag?: string;
+}
+
+/** Plans the member `self` of the cluster `all`. */
 async function plan(
   self: Peer,
   all: readonly Peer[],
   options: MemberOptions,
-  moreFlags: readonly string[],
+  { advertisedUrl, dialFlag }: Addressing,
 ): Promise<MemberPlan> {
   const otherUrls = all.filter((peer) => peer !== self).map(({ url }) => url);
   const listenPeerUrls = await toListenUrls(self.url, otherUrls);
@@ -204,12 +224,21 @@ async function plan(
   const flags = [
     ...clientPort.flags,
     `--listen-peer-urls=${listenPeerUrls.join()}`,
-    `--initial-advertise-peer-urls=${self.listedUrl}`,
+    `--initial-advertise-peer-urls=${advertisedUrl}`,
     `--initial-cluster=${all.map(({ name, listedUrl }) => `${name}=${listedUrl}`).join()}`,
-    ...moreFlags,
+    ...revisionFlags(options.dataDir),
+    ...(dialFlag === undefined ? [] : [dialFlag]),
   ];
   const dataDir = options.dataDir && resolve(options.dataDir);
   return { name: self.name, dataDir, flags, socketPath: clientPort.socketPath, listenPeerUrls };
+}
+
+/**
+ * A new cluster normally moves its revision up to the clock, so that fencing tokens rise after a loss of data. This is
+ * turned off for a temporary directory, whose data is meant to be lost, because tests may expect small revisions.
+ */
+function revisionFlags(dataDir: string | undefined): readonly string[] {
+  return dataDir === undefined ? ['--bump-revision-if-new=false'] : [];
 }
 
 /** An unusable directory counts as empty here. The member reports what is wrong with it. */
