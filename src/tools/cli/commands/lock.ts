@@ -3,26 +3,20 @@
  * which is a lease that the client library keeps alive, and waits in the queue under it. It then holds the lock or
  * leadership until its command ends, the user interrupts, or it is lost. Closing the session revokes the lease, which
  * releases it. `lock/job.ts` runs the command.
- *
- * `withSession` opens and closes the session for both commands. For `lock`, `withLock` adds the wait in the queue:
- *
- *   flag        `request.waitMs`   if the lock is busy        if the session is lost in the queue
- *   none        undefined          waits without a limit      fails with etcdctl's "session expired"
- *   --wait=5s   5000               gives up after 5 s         queues again with a new session, until the 5 s are over
- *   --no-wait   0                  gives up at once           fails
  */
+import { shell } from '../../../base/shell.ts';
 import { onAbort } from '../../../client/abort.ts';
 import type { Client, Held, Session } from '../../../client/client.ts';
 import { LeaseError } from '../../../client/errors.ts';
 import { formatHeld, formatParticipant } from '../../../client/listing/format.ts';
-import { isRefusal } from '../../../client/refusals.ts';
 import { retryOutages } from '../../../client/retry-outages.ts';
 import type { RangeResponse } from '../../../proto/generated/messages.ts';
 import { parseSuffix } from '../../../proto/lock-key.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
-import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
-import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import { acquire, type LockRequest, parseLockRequest, remainingMs, type Wait } from '../lock/acquire.ts';
+import { CommandSession } from '../lock/command-session.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
 import { type Holder, lossReason, maxHoldReason } from '../lock/loss.ts';
 import { callOnKeys } from '../namespace.ts';
@@ -32,15 +26,6 @@ import { rangeView } from '../output/kv.ts';
 const holderLookupMs = 1_000;
 /** Time allowed for connecting, however short `--wait` is. */
 const connectMsMin = 2_000;
-/**
- * Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease
- * expires anyway.
- */
-const closeMsMin = 500;
-/** If closing the session takes longer than this, its key is deleted as well. */
-const slowRevokeMs = 250;
-/** Replaces a TTL that is not positive, as in etcd's client. */
-const defaultTtlSeconds = 60n;
 
 const lock: Command = {
   name: 'lock',
@@ -72,27 +57,19 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     }
     const request = parseLockRequest(name, context.values);
     await rejectOwnLock(context, request);
-    await withLock(context, request, async (holder) => {
-      const { held } = holder;
-      const ownKey = await readKey(context, held.key);
-      // The token is the revision that created the lock's key. If the key has another or is gone, the lock is lost.
-      if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
-      const maxHoldMs = parseMaxHoldMs(context.values);
-      if (argv.length > 0) {
-        const failure = await runJob(context, holder, { argv, env: context.env, maxHoldMs });
-        if (failure === undefined) return;
-        throw new Exit(failure.code, failure.text);
+    for (;;) {
+      await using owner = await CommandSession.open(context, { timeoutMs: openTimeoutMs(request.wait) });
+      const held = await queueForLock(context, owner, request);
+      if (held === 'queueAgain') continue;
+      owner.releaseOnClose(held);
+      try {
+        return await holdLock(context, { client: owner.client, session: owner.session, held }, argv);
+      } finally {
+        // In the history, closing the session looks like an ordinary release. So if the lock was lost, that is first
+        // written to its key, for `leasectl why`.
+        await held.recordLoss(owner.closeSettings());
       }
-      // As with etcdctl, scripts expect an empty value instead of the holder's identity.
-      context.output.show(rangeView({ ...ownKey, kvs: ownKey.kvs.map((kv) => ({ ...kv, value: new Uint8Array() })) }));
-      if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
-      if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
-      if (maxHoldMs !== undefined && held.hasExceededMaxHold) {
-        throw generalError(`lock lost: ${maxHoldReason(maxHoldMs)}`);
-      }
-      context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
-      throw generalError('session expired');
-    });
+    }
   },
 };
 
@@ -100,16 +77,14 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
  * Rejects `leasectl lock a -- leasectl lock a`. The outer lock is released only after all its command's descendants
  * have exited, so the inner call would wait forever. The outer call's key and token are in the environment.
  */
-async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockRequest): Promise<void> {
+async function rejectOwnLock(context: Context, { name, mode, wait }: LockRequest): Promise<void> {
   const { ETCD_LOCK_KEY: key = '', LEASEHOLD_LOCK_TOKEN: token } = context.env;
   const outerMode = key.startsWith(`${name}/`) ? parseSuffix(key.slice(name.length + 1))?.mode : undefined;
   // There is no outer lock of this name, or the wait is limited and so ends by itself.
-  if (outerMode === undefined || waitMs !== undefined) return;
-  // The capacity is how many may hold the lock at once. A `kind` that is a number is a semaphore's limit.
-  const capacity = kind === 'exclusive' ? 1 : kind === 'shared' ? Number.POSITIVE_INFINITY : kind;
+  if (outerMode === undefined || wait.type !== 'forever') return;
   // Readers, and holders of the same semaphore, can hold the lock together. The environment shows only the nearest
   // outer call, so a semaphore that outer calls have filled is not detected.
-  if (capacity > 1 && capacity === outerMode.capacity) return;
+  if (mode.capacity > 1 && mode.capacity === outerMode.capacity) return;
   // In another cluster or namespace, the same name is another lock. The outer call's key does not exist there.
   if (String((await readKey(context, Buffer.from(key))).kvs[0]?.createRevision) !== token) return;
   throw generalError(
@@ -117,43 +92,72 @@ async function rejectOwnLock(context: Context, { name, kind, waitMs }: LockReque
   );
 }
 
-/** Runs `body` once under the lock. The table in the header shows how long it waits. */
-async function withLock(
+/** `--wait` keeps trying through an outage, so what remains of it also applies to opening the session. */
+function openTimeoutMs(wait: Wait): number | undefined {
+  return hasTimeLeft(wait) ? Math.max(connectMsMin, remainingMs(wait)) : undefined;
+}
+
+function hasTimeLeft(wait: Wait): wait is Wait & { readonly type: 'limited' } {
+  return wait.type === 'limited' && remainingMs(wait) > 0;
+}
+
+/**
+ * Waits for the lock, and throws if it stays busy. If the session ends in the queue, the place is lost. That is an
+ * error as in etcdctl, except that `--wait` uses its remaining time to queue again with a new session.
+ */
+async function queueForLock(
   context: Context,
+  { client, session }: CommandSession,
   request: LockRequest,
-  body: (holder: Holder) => Promise<void>,
-): Promise<void> {
-  const endMs = performance.now() + (request.waitMs ?? 0);
-  /** What remains of `--wait`. It is 0 without that flag, and `acquire` ignores it if the wait is unlimited. */
-  const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
-  const label = context.values.text('label') || undefined;
-  const attempt: SessionBody<'done' | 'queueAgain'> = async (client, session, onAcquired) => {
-    let held: Held;
-    try {
-      const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
-      held = await awaitAcquisition(session, acquisition);
-    } catch (error) {
-      const { lost } = session.lease;
-      // The session is `closed` if the client has closed it, which it does when a waiter cannot read its queue.
-      const hasLostPlace = lost === 'unreachable' || lost === 'expired' || lost === 'closed';
-      if (hasLostPlace && remainingMs() > 0) return 'queueAgain';
-      const hasGivenUp = error instanceof Exit && error.code === exitCodes.lockBusy;
-      const isNoWait = request.waitMs === 0;
-      if (!hasGivenUp || isNoWait) throw error;
-      throw new Exit(error.code, error.message + (await describeHolder(client, request.name)));
-    }
-    onAcquired(held);
-    // In the history, closing the session looks like an ordinary release. So if the lock was lost, `recordLoss` first
-    // writes that to its key, for `leasectl why`.
-    await body({ client, session, held }).finally(() => held.recordLoss(closeSettings(context, session)));
-    return 'done';
-  };
-  for (;;) {
-    // `--wait` keeps trying through an outage, so what remains of it also applies to opening the session.
-    const leftMs = remainingMs();
-    const openTimeoutMs = leftMs > 0 ? Math.max(connectMsMin, leftMs) : undefined;
-    if ((await withSession(context, { openTimeoutMs }, attempt)) === 'done') return;
+): Promise<Held | 'queueAgain'> {
+  const options = { session, label: context.values.text('label') || undefined, signal: context.interrupted };
+  const mayQueueAgain = (): boolean => hasLostPlace(session) && hasTimeLeft(request.wait);
+  let held: Held | undefined;
+  try {
+    held = await awaitAcquisition(session, acquire(client, request, options));
+  } catch (error) {
+    if (mayQueueAgain()) return 'queueAgain';
+    throw error;
   }
+  if (held !== undefined) return held;
+  if (mayQueueAgain()) return 'queueAgain';
+  throw new Exit(exitCodes.lockBusy, await describeBusyLock(client, request));
+}
+
+function hasLostPlace({ lease: { lost } }: Session): boolean {
+  // The session is `closed` if the client has closed it, which it does when a waiter cannot read its queue.
+  return lost === 'unreachable' || lost === 'expired' || lost === 'closed';
+}
+
+/** Runs the command `argv` under the lock. Without a command, it holds the lock until the user interrupts. */
+async function holdLock(context: Context, holder: Holder, argv: readonly string[]): Promise<void> {
+  const { held } = holder;
+  const ownKey = await readKey(context, held.key);
+  // The token is the revision that created the lock's key. If the key has another or is gone, the lock is lost.
+  if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
+  const maxHoldMs = parseMaxHoldMs(context.values);
+  if (argv.length > 0) {
+    const failure = await runJob(context, holder, { argv, env: context.env, maxHoldMs });
+    if (failure === undefined) return;
+    throw new Exit(failure.code, failure.text);
+  }
+  // As with etcdctl, scripts expect an empty value instead of the holder's identity.
+  context.output.show(rangeView({ ...ownKey, kvs: ownKey.kvs.map((kv) => ({ ...kv, value: new Uint8Array() })) }));
+  if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
+  if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
+  if (maxHoldMs !== undefined && held.hasExceededMaxHold) {
+    throw generalError(`lock lost: ${maxHoldReason(maxHoldMs)}`);
+  }
+  context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
+  throw generalError('session expired');
+}
+
+async function describeBusyLock(client: Client, { name, wait }: LockRequest): Promise<string> {
+  const subject = `lock ${JSON.stringify(name)}`;
+  const advice = `"${shell`leasectl why ${name}`}" shows its holders`;
+  // `--no-wait` must return at once, so it does not look up the holder.
+  if (wait.type !== 'limited') return `${subject} is busy; ${advice}`;
+  return `${subject} was not acquired within ${wait.limitMs / 1_000}s; ${advice}${await describeHolder(client, name)}`;
 }
 
 /** Returns a line for an error message. It is empty if the lock is free by now, or cannot be read in time. */
@@ -196,17 +200,17 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, { isCampaign: true }, async (client, session, onAcquired) => {
-    const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
-    const { value: leadership } = await awaitAcquisition(session, leaderships.next());
-    if (leadership === undefined) throw generalError('context canceled');
-    onAcquired(leadership);
-    const ownKey = await readLeaderKey(context, leadership.key, leadership.signal);
-    if (ownKey !== undefined) context.output.show(rangeView(ownKey));
-    if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
-      throw generalError('elect: session expired');
-    }
-  });
+  await using owner = await CommandSession.open(context, { isCampaign: true });
+  const { client, session } = owner;
+  const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
+  const { value: leadership } = await awaitAcquisition(session, leaderships.next());
+  if (leadership === undefined) throw generalError('context canceled');
+  owner.releaseOnClose(leadership);
+  const ownKey = await readLeaderKey(context, leadership.key, leadership.signal);
+  if (ownKey !== undefined) context.output.show(rangeView(ownKey));
+  if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost') {
+    throw generalError('elect: session expired');
+  }
 }
 
 /** Prints every value of every leader. */
@@ -244,52 +248,6 @@ async function readLeaderKey(
     if (signal.aborted) return undefined;
     throw error;
   }
-}
-
-interface SessionOptions {
-  /** The timeout for opening the session; by default `--command-timeout`. */
-  readonly openTimeoutMs?: number | undefined;
-  /** Opening is retried for as long as the cluster refuses it, as during an alarm. */
-  readonly isCampaign?: boolean;
-}
-
-/** It calls `onAcquired` once it has the lock or leadership, so that `withSession` can delete that key at the end. */
-type SessionBody<T> = (client: Client, session: Session, onAcquired: (held: Held) => void) => Promise<T>;
-
-/** Opens a session, runs `body`, closes the session, and returns the result of `body`. */
-async function withSession<T>(
-  context: Context,
-  { openTimeoutMs, isCampaign = false }: SessionOptions,
-  body: SessionBody<T>,
-): Promise<T> {
-  const { values, interrupted } = context;
-  const client = await context.client();
-  // From here on there is a session to close, so even SIGHUP, SIGQUIT or a second Ctrl-C must not end the process.
-  context.trapStopSignals();
-  const seconds = parseSeconds(values.text('ttl'));
-  const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
-  const open = (): Promise<Session> => client.session({ ttl, signal: interrupted, timeout: openTimeoutMs });
-  const retrying = { subject: 'the election', signal: interrupted, shouldRetry: isRefusal };
-  const session = await (isCampaign ? retryOutages(client.clientContext, retrying, open) : open());
-  // Name the key as etcd does, because scripts parse the lease ID from it.
-  session.nameAsEtcd();
-  let acquired: Held | undefined;
-  try {
-    return await body(client, session, (held) => {
-      acquired = held;
-    });
-  } finally {
-    // A member that is short of space refuses the revoke, which the client then retries until its timeout. The key
-    // would block the lock for a whole TTL. Such a member still accepts a deletion, so a slow revoke leads to one.
-    const deleteKey = (): void => void acquired?.[Symbol.asyncDispose]();
-    const fallback = setTimeout(deleteKey, slowRevokeMs);
-    await session.close(closeSettings(context, session));
-    clearTimeout(fallback);
-  }
-}
-
-function closeSettings({ values }: Context, { lease }: Session): { readonly timeout: number } {
-  return { timeout: Math.max(closeMsMin, Math.ceil(Math.min(values.ms('command-timeout'), lease.remaining))) };
 }
 
 /** Waits for a lock or for leadership, and translates failures into etcdctl's messages. */
