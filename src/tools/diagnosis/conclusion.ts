@@ -2,17 +2,8 @@
  * States why a lease ended, if its timeline shows that. Otherwise it says that the cause is not known, and lists what
  * may have contributed. A larger `agoMs` is earlier.
  */
-import {
-  failoverMs,
-  findLongest,
-  type Interval,
-  type LeaseEnd,
-  type LeaseTimeline,
-  lengthMs,
-  type MissingMember,
-  type Renewal,
-  rewindLeaseClock,
-} from './timeline.ts';
+import { findLongest, type Interval, lengthMs, rewindLeaseClock, totalMs } from './ages.ts';
+import { failoverMs, type LeaseEnd, type LeaseTimeline, type MissingMember, type Renewal } from './timeline.ts';
 
 /** Formats the time `agoMs` milliseconds ago. */
 export type TimeFormatter = (agoMs: number) => string;
@@ -66,7 +57,6 @@ function isLastRenewal({ agoMs }: Renewal, end: LeaseEnd, { missing, freezes }: 
 
 /** Whether the member of the last renewal would have served the next one. */
 function couldHaveRenewed(end: LeaseEnd, { interruptions, outages, leaderChanges }: LeaseTimeline): boolean {
-  const totalMs = (periods: readonly Interval[]): number => periods.reduce((sum, each) => sum + lengthMs(each), 0);
   // A member notices a failed leader only after a while.
   const unnoticedMs = leaderChanges.length + interruptions.length + outages.length > 0 ? failoverMs : 0;
   const interruptedMs = Math.max(totalMs(interruptions), totalMs(outages)) + unnoticedMs;

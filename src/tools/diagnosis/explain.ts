@@ -15,15 +15,16 @@ import { formatIdentity } from '../../client/listing/identity.ts';
 import type { JobInfo } from '../../client/listing/job-status.ts';
 import { mayBeData, parseLockKey, parseSuffix } from '../../proto/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
-import { addTimes, type TimedHolder, type TimedWaiter, type TimeReaders } from './hold-times.ts';
+import { addTimes, type TimedHistory, type TimedHolder, type TimedWaiter, type TimeReaders } from './hold-times.ts';
+import { holderRows } from './holder-rows.ts';
 import { type Holder, type HolderHistory, HolderTracker, type Waiter } from './holders.ts';
 import { findJob, jobRows, readJob, type ValueReader } from './job.ts';
-import { formatMoment, formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
+import { formatMoment, formatTimestamp, type Row, timelineRows } from './rows.ts';
 import { buildTimeline, type LeaseTimeline, type MemberReport } from './timeline.ts';
 
 /** The number of former holders that get rows. */
 const pastShownMax = 3;
-/** The number of current holders whose leases are explained. Each requires a request to every member. */
+/** The number of present holders whose leases are explained. Each requires a request to every member. */
 const explainedMax = 10;
 /** The number of waiters to list. */
 const waitersMax = 100;
@@ -52,8 +53,12 @@ export interface Replayed extends TimeReaders {
   readonly readValue: ValueReader;
 }
 
-/** All that the history says about one name: its holders, its waiters, and the means to read more. */
-type Queue = HolderHistory & Replayed & { readonly name: string };
+/** The result of replaying one name. */
+interface Queue {
+  readonly name: string;
+  readonly history: HolderHistory;
+  readonly replayed: Replayed;
+}
 
 export interface LeaseExplanation<R extends MemberReport> {
   readonly lease: bigint;
@@ -85,51 +90,73 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
   | { readonly type: 'nothing' }
 );
 
-/**
- * Tries the meanings of `name` in turn:
- *
- *     694d77aa9e38260f          a lease ID
- *     invoice/694d77aa9e38260f  one key in the queue of the lock `invoice`
- *     invoice                   a lock or ordinary key, or else a job
- *
- * With `isLock`, it is never read as a lease ID. `pastMax` limits the former holders in the result, of which the
- * latest `pastShownMax` get rows.
- */
+/** What a name stands for. `key` is set if it names one key of the queue. */
+type Subject<R extends MemberReport> =
+  | { readonly type: 'lease'; readonly explanation: LeaseExplanation<R> }
+  | { readonly type: 'queue'; readonly queue: Queue; readonly key?: string }
+  | { readonly type: 'nothing'; readonly queue: Queue; readonly asLease: LeaseExplanation<R> | undefined };
+
+interface Options {
+  /** The name is never read as a lease ID. */
+  readonly isLock: boolean;
+  /** Limits the former holders in the result, of which the latest `pastShownMax` get rows. */
+  readonly pastMax: number;
+}
+
 export async function explain<R extends MemberReport>(
   name: string,
   sources: Sources<R>,
-  { isLock = false, pastMax = pastShownMax } = {},
+  { isLock = false, pastMax = pastShownMax }: Partial<Options> = {},
 ): Promise<ExplainResult<R>> {
+  let subject = await resolveName(name, sources, { isLock, pastMax });
+  // The user may have typed a lock's prefix, such as `invoice/`.
+  if (subject.type === 'nothing' && /[^/]\/$/.test(name)) {
+    subject = await resolveName(name.slice(0, -1), sources, { isLock: false, pastMax });
+  }
+  if (subject.type === 'lease') return { ...subject, rows: subject.explanation.rows };
+  if (subject.type === 'queue') return await explainQueue(sources, subject.queue, subject.key);
+  return { type: 'nothing', rows: notFoundRows(subject.queue, subject.asLease) };
+}
+
+/** Returns the first meaning of the name that exists. */
+async function resolveName<R extends MemberReport>(
+  name: string,
+  sources: Sources<R>,
+  { isLock, pastMax }: Options,
+): Promise<Subject<R>> {
+  // 1. A lease ID, such as `694d77aa9e38260f`.
   const digits = isLock ? undefined : leaseIdPattern.exec(name)?.[1];
   const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
-  if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined) {
-    return { type: 'lease', explanation: asLease, rows: asLease.rows };
-  }
+  if (asLease !== undefined && isKnownLease(asLease.timeline)) return { type: 'lease', explanation: asLease };
+
+  // 2. One key of a lock, such as `invoice/694d77aa9e38260f`. It is named after its lease.
   const queue = await readQueue(sources, name, pastMax);
-  // So far the name was read as an ordinary key. If that key is named after its lease, it belongs to a shorter name.
-  const holdsOfExactKey = [...queue.past, ...queue.present].filter(({ key }) => key === name);
-  const isKeyOfLock = holdsOfExactKey.some(({ lease }) => parseLockKey(name, lease) !== undefined);
-  if (isKeyOfLock) {
-    const lock = await readQueue(sources, name.slice(0, name.lastIndexOf('/')), pastMax, name);
-    return await explainQueue(sources, lock, [[name, describePlace(name, lock)]]);
+  const holders = [...queue.history.past, ...queue.history.present];
+  if (holders.some(({ key, lease }) => key === name && parseLockKey(key, lease) !== undefined)) {
+    const lockName = name.slice(0, name.lastIndexOf('/'));
+    return { type: 'queue', queue: await readQueue(sources, lockName, pastMax, name), key: name };
   }
-  if (queue.past.length + queue.present.length > 0) return await explainQueue(sources, queue);
-  const job = await findJob(name, queue.readValue);
-  if (job !== undefined) return await explainQueue(sources, await readQueue(sources, job.lock, pastMax));
-  // The name is no lock, but there are other keys under `NAME/`, which the rows mention.
-  if (queue.others.length > 0) return await explainQueue(sources, queue);
-  // The user may have typed a lock's prefix, such as `invoice/`.
-  if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources, { pastMax });
-  return { type: 'nothing', rows: notFoundRows(queue, asLease) };
+
+  // 3. A lock or an ordinary key, such as `invoice`.
+  if (holders.length > 0) return { type: 'queue', queue };
+
+  // 4. A job, which is explained with its lock.
+  const job = await findJob(name, queue.replayed.readValue);
+  if (job !== undefined) return { type: 'queue', queue: await readQueue(sources, job.lock, pastMax) };
+
+  // 5. The prefix of other keys, which the rows mention.
+  return queue.history.others.length > 0 ? { type: 'queue', queue } : { type: 'nothing', queue, asLease };
 }
+
+const isKnownLease = ({ live, end }: LeaseTimeline): boolean => live !== undefined || end !== undefined;
 
 /** `asLease` is the result of reading the name as a lease ID, if it has that form. */
 function notFoundRows(queue: Queue, asLease: LeaseExplanation<MemberReport> | undefined): readonly Row[] {
   // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
   const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
   const subjects = partialRows.length > 0 ? 'no key of that name' : 'no such lease, and no key of that name';
-  const notFound = queue.isLocal ? subjects : `${subjects} since the last compaction`;
-  return [...localCopyRows(queue), ...partialRows, [queue.name, notFound]];
+  const notFound = queue.replayed.isLocal ? subjects : `${subjects} since the last compaction`;
+  return [...localCopyRows(queue.replayed), ...partialRows, [queue.name, notFound]];
 }
 
 async function readQueue(
@@ -140,50 +167,58 @@ async function readQueue(
 ): Promise<Queue> {
   const tracker = new HolderTracker(name, pastMax, onlyKey);
   const replayed = await sources.replay(name, tracker);
-  return { name, ...replayed, ...tracker.history };
+  return { name, history: tracker.history, replayed };
 }
 
-/** Fetches the times and leases of the queue's holders, and the job that uses the lock, if any. */
+/** A queue with the times and leases of its holders, and the job that uses the lock, if any. */
+interface ExplainedQueue<R extends MemberReport = MemberReport> {
+  readonly name: string;
+  readonly history: TimedHistory;
+  readonly past: readonly ExplainedHolder<R>[];
+  readonly present: readonly ExplainedHolder<R>[];
+  readonly job: Awaited<ReturnType<typeof readJob>>;
+  readonly isLocal: boolean;
+}
+
+/** With `key`, the rows begin with that key's place in the queue. */
 async function explainQueue<R extends MemberReport>(
   sources: Sources<R>,
   queue: Queue,
-  heading: readonly Row[] = [],
+  key: string | undefined,
 ): Promise<ExplainResult<R>> {
-  const { name, past, present, isLocal } = queue;
-  const timeReaders: TimeReaders = queue;
-  const timed = await addTimes([...past, ...present], queue.waiting, timeReaders, () => sources.nowMs());
-  const { waiting } = timed;
-  // The list has the former holders, oldest first, and then the present ones. The leases of the last few former holders
-  // and of the first few present ones are explained.
-  const firstPresent = past.length;
-  const holders = await Promise.all(
-    timed.holders.map(async (holder, index) => {
-      const isSelected = index >= firstPresent - pastShownMax && index < firstPresent + explainedMax;
-      // The console also draws the holders that get no rows. One that waited and then expired may have died before the
-      // lock passed to it. Only its lease's renewals can tell (`mayHaveBeenGone`), so that lease is explained too.
-      const isExplained = holder.lease !== 0n && (isSelected || (holder.hasWaited && holder.cause === 'expired'));
-      return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
-    }),
-  );
-  const tokens = [...present, ...waiting].map(({ token }) => token);
-  const job = await readJob(name, queue.readValue, tokens);
-  const details = { former: holders.slice(0, firstPresent), current: holders.slice(firstPresent), waiting, job };
-  const rows = [...localCopyRows(queue), ...heading, ...queueRows(sources, queue, details)];
-  return { type: 'key', name, job: job?.info, holders, waiting, isLocal, rows };
+  const explained = await fetchDetails(sources, queue);
+  const { name, history, past, present, job, isLocal } = explained;
+  const heading: Row[] = key === undefined ? [] : [[key, describePlace(key, queue)]];
+  const rows = [...localCopyRows(queue.replayed), ...heading, ...queueRows(sources, explained)];
+  return { type: 'key', name, job: job?.info, holders: [...past, ...present], waiting: history.waiting, isLocal, rows };
 }
 
-interface QueueDetails {
-  /** Oldest first. */
-  readonly former: readonly ExplainedHolder<MemberReport>[];
-  readonly current: readonly ExplainedHolder<MemberReport>[];
-  readonly waiting: readonly TimedWaiter[];
-  readonly job: Awaited<ReturnType<typeof readJob>>;
+async function fetchDetails<R extends MemberReport>(sources: Sources<R>, queue: Queue): Promise<ExplainedQueue<R>> {
+  const { name, replayed } = queue;
+  const history = await addTimes(queue.history, replayed, () => sources.nowMs());
+  // The console also draws the holders that get no rows. One that waited and then expired may have died before the lock
+  // passed to it. Only its lease's renewals can tell (`mayHaveBeenGone`), so that lease is explained too.
+  const selected = new Set([
+    ...history.past.slice(-pastShownMax),
+    ...history.past.filter(({ hasWaited, cause }) => hasWaited && cause === 'expired'),
+    ...history.present.slice(0, explainedMax),
+  ]);
+  const explainHolder = async (holder: TimedHolder): Promise<ExplainedHolder<R>> => ({
+    holder,
+    explanation: selected.has(holder) && holder.lease !== 0n ? await explainLease(sources, holder.lease) : undefined,
+  });
+  const [past, present] = await Promise.all([
+    Promise.all(history.past.map(explainHolder)),
+    Promise.all(history.present.map(explainHolder)),
+  ]);
+  const tokens = [...history.present, ...history.waiting].map(({ token }) => token);
+  const job = await readJob(name, replayed.readValue, tokens);
+  return { name, history, past, present, job, isLocal: replayed.isLocal };
 }
 
-/** Lists the job, the current holders, the waiters, the latest former holders, and then other keys under `NAME/`. */
-function queueRows(sources: Sources<MemberReport>, queue: Queue, details: QueueDetails): readonly Row[] {
-  const { name, pastCount, isLocal } = queue;
-  const { former, current, waiting, job } = details;
+/** Lists the job, the present holders, the waiters, the latest former holders, and then other keys under `NAME/`. */
+function queueRows(sources: Sources<MemberReport>, queue: ExplainedQueue): readonly Row[] {
+  const { name, history, past, present, job, isLocal } = queue;
   const nowMs = sources.nowMs();
   const advise: Suggest = sources.suggest?.bind(sources) ?? suggest;
   const describe = ({ holder, explanation }: ExplainedHolder<MemberReport>): readonly Row[] =>
@@ -192,16 +227,17 @@ function queueRows(sources: Sources<MemberReport>, queue: Queue, details: QueueD
   if (job !== undefined) {
     rows.push(...jobRows(job, nowMs, (command) => advise(command, { name: job.info.namespace + job.info.name })));
   }
-  rows.push(...modeRows(name, queue.present));
-  for (const each of current) rows.push(...describe(each), ...unlockRows(name, each.holder, job !== undefined, advise));
-  rows.push(...waiterRows(name, waiting, nowMs, advise), ...dataRows(queue, advise));
-  if (current.length === 0 && job === undefined) {
-    rows.push([name, isLocal || former.length > 0 ? 'no holder' : 'no holder since the last compaction']);
+  rows.push(...modeRows(name, history.present));
+  for (const each of present) rows.push(...describe(each), ...unlockRows(name, each.holder, job !== undefined, advise));
+  rows.push(...waiterRows(name, history.waiting, nowMs, advise), ...dataRows(name, history, advise));
+  if (present.length === 0 && job === undefined) {
+    rows.push([name, isLocal || past.length > 0 ? 'no holder' : 'no holder since the last compaction']);
   }
-  const shown = former.slice(-pastShownMax).reverse();
+  const shown = past.slice(-pastShownMax).reverse();
   rows.push(...shown.flatMap(describe));
-  if (pastCount > shown.length) rows.push([name, `${pastCount - shown.length} earlier holders are not shown`]);
-  rows.push(...otherKeyRows(name, queue.others, advise));
+  const hiddenCount = history.pastCount - shown.length;
+  if (hiddenCount > 0) rows.push([name, `${hiddenCount} earlier holders are not shown`]);
+  rows.push(...otherKeyRows(name, history.others, advise));
   return rows;
 }
 
@@ -210,7 +246,7 @@ function queueRows(sources: Sources<MemberReport>, queue: Queue, details: QueueD
  * successor if it is run late or twice. A key that is no lock's gets no such advice.
  */
 function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
-  if (holder.key === name || isDoubtful(name, holder)) return [];
+  if (holder.key === name || mayBeApplicationData(name, holder)) return [];
   // A process starts no further run of a job while its callback is still running, even if that run has lost the lock.
   const effect = isJob
     ? 'ends this run, so that other instances go on; restart this one, which starts no run while it hangs'
@@ -223,7 +259,7 @@ function localCopyRows({ isLocal }: Replayed): readonly Row[] {
 }
 
 /** Says what one key of a lock's queue is doing. */
-function describePlace(key: string, { name, past, present, waiting }: Queue): string {
+function describePlace(key: string, { name, history: { past, present, waiting } }: Queue): string {
   const position = waiting.findIndex((each) => each.key === key);
   if (position >= 0) return `waits for the lock ${name}, at position ${position + 1} of ${waiting.length}`;
   const hasHeld = [...past, ...present].some((each) => each.key === key);
@@ -240,13 +276,7 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
     : [];
 }
 
-/**
- * Whether a key counts as part of the queue, although it may be an application's data. A lock's key is named after its
- * lease. But a leader may *resume* its election with a new session, and put its key again with that session's lease. So
- * a key that was put again stays in the queue if it is named like any lease ID. Data such as `session/9f86d081884c7d65`
- * meets that rule too, once it has been updated.
- */
-function isDoubtful(name: string, { key, lease }: Waiter): boolean {
+function mayBeApplicationData(name: string, { key, lease }: Waiter): boolean {
   return key !== name && mayBeData(key, lease);
 }
 
@@ -254,16 +284,16 @@ function isDoubtful(name: string, { key, lease }: Waiter): boolean {
  * Names the first key of the queue that may be data. The advice to delete it needs a holder, because `unlock` ends no
  * waiter.
  */
-function dataRows({ name, present, waiting }: Queue, advise: Suggest): readonly Row[] {
+function dataRows(name: string, { present, waiting }: HolderHistory, advise: Suggest): readonly Row[] {
   const doubt = 'but may be data or a resumed election: it is not named after its lease';
-  const holder = present.find((each) => isDoubtful(name, each));
+  const holder = present.find((each) => mayBeApplicationData(name, each));
   if (holder !== undefined) {
     return [
       [holder.key, `blocks the lock, ${doubt}`],
       ['  to delete it', advise('unlock', { name, token: holder.token })],
     ];
   }
-  const waiter = waiting.find((each) => isDoubtful(name, each));
+  const waiter = waiting.find((each) => mayBeApplicationData(name, each));
   return waiter === undefined ? [] : [[waiter.key, `blocks later requests for the lock, ${doubt}`]];
 }
 

@@ -1,6 +1,6 @@
 /** Adds to holders and waiters when they entered the queue, acquired the lock and left it. */
 import type { HeldTime, HoldTimesReader } from '../../client/listing/held.ts';
-import type { Holder, Waiter } from './holders.ts';
+import type { Holder, HolderHistory, Waiter } from './holders.ts';
 
 /** Something happened by `atMs`, in milliseconds since 1970, and at most `errorMs` earlier, which may be infinite. */
 export interface Moment {
@@ -14,8 +14,14 @@ export interface TimedWaiter extends Waiter {
 }
 
 export interface TimedHolder extends Holder, TimedWaiter, HeldTime {
-  readonly grantedAt?: Moment | undefined;
+  readonly acquiredAt?: Moment | undefined;
   readonly endedAt?: Moment | undefined;
+}
+
+export interface TimedHistory extends HolderHistory {
+  readonly past: readonly TimedHolder[];
+  readonly present: readonly TimedHolder[];
+  readonly waiting: readonly TimedWaiter[];
 }
 
 /** Calls HoldTimes, and returns its `commit_times`. Returns an empty list if the server has none. */
@@ -32,14 +38,15 @@ export interface TimeReaders {
 const revisionsMax = 1_000;
 
 export async function addTimes(
-  holders: readonly Holder[],
-  waiting: readonly Waiter[],
+  history: HolderHistory,
   { readHoldTimes, readCommitTimes }: TimeReaders,
   nowMs: () => number,
-): Promise<{ readonly holders: readonly TimedHolder[]; readonly waiting: readonly TimedWaiter[] }> {
+): Promise<TimedHistory> {
+  const { past, present, waiting } = history;
+  const holders = [...past, ...present];
   const held = await readHoldTimes(holders.map(({ key, token }) => ({ key: new TextEncoder().encode(key), token })));
   const all = [
-    ...holders.flatMap(({ token, from, to = 0n }) => [token, from, to]),
+    ...holders.flatMap(({ token, fromRevision, toRevision = 0n }) => [token, fromRevision, toRevision]),
     ...waiting.map(({ token }) => token),
   ];
   const revisions = [...new Set(all)].filter((revision) => revision > 0n).slice(0, revisionsMax);
@@ -51,13 +58,20 @@ export async function addTimes(
       return [revisions[index], { atMs: receivedAtMs - Number(minAgoMs), errorMs }];
     }),
   );
+  const timed = holders.map((holder, index): TimedHolder => {
+    const { isKnown = false, heldMs = 0n, isLowerBound = false } = held[index] ?? {};
+    return {
+      ...holder,
+      ...(isKnown && { heldMs: Number(heldMs), isHeldLowerBound: isLowerBound }),
+      enteredAt: moments.get(holder.token),
+      acquiredAt: moments.get(holder.fromRevision),
+      endedAt: moments.get(holder.toRevision),
+    };
+  });
   return {
-    holders: holders.map((holder, index) => {
-      const { isKnown = false, heldMs = 0n, isLowerBound = false } = held[index] ?? {};
-      const [enteredAt, grantedAt, endedAt] = [holder.token, holder.from, holder.to].map((each) => moments.get(each));
-      const duration = isKnown && { heldMs: Number(heldMs), isHeldLowerBound: isLowerBound };
-      return { ...holder, ...duration, enteredAt, grantedAt, endedAt };
-    }),
+    ...history,
+    past: timed.slice(0, past.length),
+    present: timed.slice(past.length),
     waiting: waiting.map((waiter) => ({ ...waiter, enteredAt: moments.get(waiter.token) })),
   };
 }

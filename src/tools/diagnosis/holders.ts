@@ -12,6 +12,9 @@ import { decodeUtf8 } from '../../client/listing/text.ts';
 import { EventType } from '../../proto/generated/enums.ts';
 import { joinsHolders, type LockMode, parseLockKey } from '../../proto/lock-key.ts';
 
+/** Stands for an unknown revision before the last compaction. It is lower than every real one. */
+export const beforeHistory = 0n;
+
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
 type KeyVersion = { readonly key: Uint8Array; readonly value: Uint8Array } & Readonly<
@@ -33,9 +36,10 @@ export interface Holder {
   readonly token: bigint;
   /** Undefined for the key `NAME` itself, whose value is arbitrary. */
   readonly identity: Identity | undefined;
-  /** The revisions of acquisition and release. `from` is 0 if it precedes the available history. */
-  readonly from: bigint;
-  readonly to: bigint | undefined;
+  /** When the hold began, which may be `beforeHistory`. */
+  readonly fromRevision: bigint;
+  /** When the hold ended; undefined for a present holder. */
+  readonly toRevision: bigint | undefined;
   /** It acquired the lock at a later revision than that at which it entered the queue. */
   readonly hasWaited: boolean;
   /** Why the key was released, if known. */
@@ -49,20 +53,12 @@ export interface HolderHistory {
   readonly past: readonly Holder[];
   /** The total number of former holders in the available history. */
   readonly pastCount: number;
+  /** Oldest key first. */
   readonly present: readonly Holder[];
   /** In queue order. */
   readonly waiting: readonly Waiter[];
   /** The other keys under `NAME/`, oldest first. */
   readonly others: readonly string[];
-}
-
-interface QueueEntry {
-  readonly lease: bigint;
-  readonly token: bigint;
-  identity: Identity | undefined;
-  /** The revision at which the key acquired the lock; undefined while it waits. */
-  from: bigint | undefined;
-  hasWaited: boolean;
 }
 
 export class HolderTracker {
@@ -71,11 +67,11 @@ export class HolderTracker {
   readonly #onlyKey: string | undefined;
   readonly #past: Holder[] = [];
   #pastCount = 0;
-  /** Existing keys, in order of creation. A key under `NAME/` has a `from` exactly while it is in `#holders`. */
-  readonly #live = new Map<string, QueueEntry>();
-  /** Every existing key under `NAME/` is in one of these three. */
-  readonly #holders = new Map<string, LockMode>();
-  readonly #waiters = new Map<string, LockMode>();
+  /** The hold of the key `NAME`, while that key exists. */
+  #plainHolder: Holder | undefined;
+  // Every existing key under `NAME/` is in exactly one of these three. The waiters are in the order of their tokens.
+  readonly #holders = new Map<string, { readonly holder: Holder; readonly mode: LockMode }>();
+  readonly #waiters = new Map<string, { readonly waiter: Waiter; readonly mode: LockMode }>();
   readonly #others = new Set<string>();
 
   /** Keeps the latest `pastMax` former holders. With `onlyKey`, it keeps only the holds of that key. */
@@ -85,132 +81,130 @@ export class HolderTracker {
     this.#pastMax = pastMax;
   }
 
+  get history(): HolderHistory {
+    const holders = [...this.#holders.values()].map(({ holder }) => holder);
+    if (this.#plainHolder !== undefined) holders.push(this.#plainHolder);
+    return {
+      past: [...this.#past],
+      pastCount: this.#pastCount,
+      present: holders.sort((a, b) => Number(a.token - b.token)),
+      waiting: [...this.#waiters.values()].map(({ waiter }) => waiter),
+      others: [...this.#others],
+    };
+  }
+
   /** Call it when events have been lost to a compaction, since they may have deleted any key. Former holders stay. */
   forgetKeys(): void {
-    for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.clear();
+    this.#plainHolder = undefined;
+    for (const keys of [this.#holders, this.#waiters, this.#others]) keys.clear();
   }
 
-  /** Adds a key that existed when the available history begins, so that its revision of acquisition is unknown. */
+  /** Adds a key that existed when the available history begins. Add the oldest first. */
   addExisting(kv: KeyEvent['kv']): void {
-    this.apply({ type: EventType.PUT, kv }, 0n);
+    this.apply({ type: EventType.PUT, kv }, beforeHistory);
   }
 
-  apply({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? 0n): void {
+  apply({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? beforeHistory): void {
     if (!kv) return;
     const key = decodeUtf8(kv.key);
-    if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
-    if (type === EventType.PUT) this.#put(key, kv, revision);
-    else this.#delete(key, revision, cause);
+    if (key === this.#name) {
+      if (type === EventType.PUT) this.#putPlainKey(kv, revision);
+      else this.#deletePlainKey(revision, cause);
+    } else if (key.startsWith(`${this.#name}/`)) {
+      if (type === EventType.PUT) this.#putQueueKey(key, kv, revision);
+      else this.#deleteQueueKey(key, revision, cause);
+      this.#admitWaiters(revision);
+    }
   }
 
-  #put(key: string, { createRevision: token, modRevision, lease, value }: KeyVersion, revision: bigint): void {
-    const previous = this.#live.get(key);
-    const isUnderName = key !== this.#name;
-    const identity = isUnderName ? decodeIdentity(value) : undefined;
-    const isOnlyValueChanged = previous?.lease === lease && previous.token === token;
-    if (isOnlyValueChanged) {
-      previous.identity = identity;
-      if (isUnderName) this.#requeue(key, previous, revision);
+  #putPlainKey({ lease, createRevision: token }: KeyVersion, revision: bigint): void {
+    const put = { key: this.#name, lease, token, identity: undefined };
+    const previous = this.#plainHolder;
+    this.#plainHolder = previous === undefined ? beginHold(put, revision) : this.#overwrite(previous, put, revision);
+  }
+
+  #deletePlainKey(revision: bigint, cause: DeletionCause | undefined): void {
+    if (this.#plainHolder !== undefined) this.#endHold(this.#plainHolder, revision, cause);
+    this.#plainHolder = undefined;
+  }
+
+  /**
+   * A second put of a key can change whether it belongs to the queue (`parseLockKey`). For `NAME/694d77aa9e38260f`:
+   * - An election's leader that resumes puts it again with a new lease. It stays in the queue, and keeps its place.
+   * - A put without a lease takes it out of the queue.
+   * - If it was created with another lease, it is not in the queue, and a second put adds it.
+   */
+  #putQueueKey(key: string, { lease, createRevision: token, modRevision, value }: KeyVersion, revision: bigint): void {
+    const put = { key, lease, token, identity: decodeIdentity(value) };
+    const wasRewritten = modRevision > token;
+    const belongsToLongerName = key.lastIndexOf('/') > this.#name.length;
+    const mode = belongsToLongerName ? undefined : parseLockKey(key, lease, wasRewritten);
+    const previous = this.#holders.get(key)?.holder;
+    if (mode === undefined) {
+      if (!this.#others.has(key)) this.#deleteQueueKey(key, revision, 'replaced');
+      this.#others.add(key);
+    } else if (previous !== undefined) {
+      this.#holders.set(key, { holder: this.#overwrite(previous, put, revision), mode });
+    } else if (this.#others.has(key)) {
+      this.#others.delete(key);
+      this.#joinLate(put, mode, revision);
+    } else {
+      // A new key goes to the end of the map, and one that waits already keeps its position.
+      this.#waiters.set(key, { waiter: put, mode });
+    }
+  }
+
+  #deleteQueueKey(key: string, revision: bigint, cause: Holder['cause']): void {
+    const holder = this.#holders.get(key)?.holder;
+    if (holder !== undefined) this.#endHold(holder, revision, cause);
+    for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
+  }
+
+  /** The lock's rule: waiters become holders in order, as far as the lock's mode allows. */
+  #admitWaiters(revision: bigint): void {
+    for (const [key, { waiter, mode }] of this.#waiters) {
+      const holdersMode = this.#holders.values().next().value?.mode ?? mode;
+      if (!joinsHolders(mode, holdersMode, this.#holders.size)) return;
+      // At `beforeHistory` no wait is known, and none is reported.
+      const hasWaited = revision > waiter.token;
+      this.#waiters.delete(key);
+      this.#holders.set(key, { holder: { ...beginHold(waiter, revision), hasWaited }, mode });
+    }
+  }
+
+  /** Returns the hold after a put of a holder's key. With the same lease it continues; otherwise a new one begins. */
+  #overwrite(previous: Holder, put: Waiter, revision: bigint): Holder {
+    if (previous.lease === put.lease && previous.token === put.token) return { ...previous, identity: put.identity };
+    this.#endHold(previous, revision, 'replaced');
+    return beginHold(put, revision);
+  }
+
+  /** Adds a key that was created outside the queue, at the position of its token. */
+  #joinLate(waiter: Waiter, mode: LockMode, revision: bigint): void {
+    if (this.#holders.values().some(({ holder }) => holder.token > waiter.token)) {
+      // Younger keys already hold the lock. Their clients do not notice this key, so it becomes a further holder.
+      this.#holders.set(waiter.key, { holder: beginHold(waiter, revision), mode });
       return;
     }
-    // The key is new, or has another lease. In that case it keeps its position, and if it was a holder, a new hold
-    // replaces the old.
-    this.#endHold(key, revision, 'replaced');
-    const from = previous?.from === undefined ? undefined : revision;
-    const entry = { lease, token, identity, from, hasWaited: false };
-    this.#live.set(key, entry);
-    // A key from `addExisting` is new to the tracker, but may have been put several times.
-    if (isUnderName && previous === undefined) this.#enqueue(key, lease, modRevision > token);
-    else if (isUnderName) this.#requeue(key, entry, revision);
-    this.#updateHolders(revision);
-  }
-
-  #delete(key: string, revision: bigint, cause: DeletionCause | undefined): void {
-    this.#endHold(key, revision, cause);
-    for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
-    this.#updateHolders(revision);
-  }
-
-  get history(): HolderHistory {
-    const present = [...this.#live].flatMap(([key, { from, ...entry }]) =>
-      from === undefined ? [] : [{ key, ...entry, from, to: undefined }],
+    const sorted = [...this.#waiters.values(), { waiter, mode }].sort((a, b) =>
+      Number(a.waiter.token - b.waiter.token),
     );
-    const waiting = [...this.#waiters.keys()].map((key) => {
-      const { lease, token, identity } = this.#live.get(key) as QueueEntry;
-      return { key, lease, token, identity };
-    });
-    return { past: [...this.#past], pastCount: this.#pastCount, present, waiting, others: [...this.#others] };
+    this.#waiters.clear();
+    for (const each of sorted) this.#waiters.set(each.waiter.key, each);
   }
 
-  #enqueue(key: string, lease: bigint, isRewritten: boolean): void {
-    const mode = this.#modeOf(key, lease, isRewritten);
-    if (mode === undefined) this.#others.add(key);
-    else this.#waiters.set(key, mode);
-  }
-
-  /** Returns undefined unless the key belongs to this lock's queue. `isRewritten`: it was put more than once. */
-  #modeOf(key: string, lease: bigint, isRewritten: boolean): LockMode | undefined {
-    return key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease, isRewritten) : undefined;
-  }
-
-  /**
-   * Handles a further put of a key, which can change whether it belongs to the queue (`parseLockKey`). A lock's key is
-   * named after its lease. But a leader that resumes puts its key again with a new lease, and must keep its place, so
-   * after a second put it suffices that the name looks like a lease ID. For `NAME/694d77aa9e38260f`, for example:
-   * - If it was created with another lease, a second put adds it to the queue, at the position of its create revision.
-   * - If it was created with the lease 694d77aa9e38260f, a put without a lease takes it out.
-   */
-  #requeue(key: string, entry: QueueEntry, revision: bigint): void {
-    const mode = this.#modeOf(key, entry.lease, true);
-    const isInQueue = mode !== undefined;
-    const wasInQueue = !this.#others.has(key);
-    if (isInQueue === wasInQueue) return;
-    for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
-    const isYounger = (other: string): boolean => (this.#live.get(other) as QueueEntry).token > entry.token;
-    if (mode === undefined) {
-      entry.from = undefined;
-      this.#others.add(key);
-    } else if (this.#holders.keys().some(isYounger)) {
-      // Younger keys already hold the lock. Their clients do not notice this key, so it becomes a further holder.
-      entry.from = revision;
-      this.#holders.set(key, mode);
-    } else {
-      // A map keeps the order of insertion, so the younger waiters are inserted again after this one.
-      const behind = [...this.#waiters].filter(([other]) => isYounger(other));
-      for (const [other] of behind) this.#waiters.delete(other);
-      for (const waiter of [[key, mode] as const, ...behind]) this.#waiters.set(...waiter);
-    }
-    this.#updateHolders(revision);
-  }
-
-  /** Records the key as a former holder, if it holds the lock. */
-  #endHold(key: string, revision: bigint, cause: Holder['cause']): void {
-    const entry = this.#live.get(key);
-    if (entry?.from === undefined) return;
+  /** Records a former holder. */
+  #endHold(holder: Holder, toRevision: bigint, cause: Holder['cause']): void {
     // A hold that begins and ends at one revision never existed. For example, a revision may delete a holder and then
     // the waiter behind it, which seems to acquire the lock in between.
-    if (entry.from === revision) return;
-    if (this.#onlyKey !== undefined && key !== this.#onlyKey) return;
+    if (holder.fromRevision === toRevision) return;
+    if (this.#onlyKey !== undefined && holder.key !== this.#onlyKey) return;
     this.#pastCount++;
-    this.#past.push({ key, ...entry, from: entry.from, to: revision, cause });
+    this.#past.push({ ...holder, toRevision, cause });
     if (this.#past.length > this.#pastMax) this.#past.shift();
   }
+}
 
-  /**
-   * The key `name` itself has no queue and always counts as held. Waiters become holders in order, as far as the lock
-   * mode allows.
-   */
-  #updateHolders(revision: bigint): void {
-    const own = this.#live.get(this.#name);
-    if (own !== undefined) own.from ??= revision;
-    for (const [key, mode] of this.#waiters) {
-      const waiter = this.#live.get(key) as QueueEntry;
-      const holdersMode = this.#holders.values().next().value ?? mode;
-      if (!joinsHolders(mode, holdersMode, this.#holders.size)) return;
-      waiter.from = revision;
-      waiter.hasWaited = revision > waiter.token;
-      this.#waiters.delete(key);
-      this.#holders.set(key, mode);
-    }
-  }
+function beginHold(waiter: Waiter, fromRevision: bigint): Holder {
+  return { ...waiter, fromRevision, toRevision: undefined, hasWaited: false };
 }

@@ -2,16 +2,19 @@
  * Merges the members' records of one lease into a timeline, from which `conclusion.ts` infers why the lease ended. Each
  * member records the last renewal that it received, the lease's end, and its own incidents: changes of the leader,
  * stalls and freezes. The result may be incomplete, because a member loses its records when it restarts, and an
- * unreachable member contributes none. A *freeze* is a period in which an operator has suspended expiry, and an
- * *outage* is one without a leader.
- *
- * The members' clocks differ, so every time is an age in milliseconds (`agoMs`). A larger one is earlier, and 0 is now:
- *
- *     14 000         12 000 to 9 000   1 000           0
- *     last renewal   an outage         the lease ends  now
+ * unreachable member contributes none. All times are ages (`ages.ts`).
  */
-import { IncidentKind, LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
+import { LeaseEndCause, LeaseRenewalsClient } from '../../proto/generated/enums.ts';
+import { earliest, goBack, type Interval, isBefore, now, overlaps, rewindLeaseClock } from './ages.ts';
 import { ageResponse, type ExplainResponse } from './explain-response.ts';
+import {
+  findFreezes,
+  findInterruptions,
+  findLeaderChanges,
+  findOutages,
+  type LeaderChange,
+  type Outage,
+} from './incidents.ts';
 
 /** A member's response, or the reason why there is none. */
 export interface MemberReport {
@@ -66,16 +69,14 @@ export interface Renewal {
   readonly isGrant: boolean;
 }
 
-/** A period from 10 s ago until 4 s ago is `{ fromAgoMs: 10_000, toAgoMs: 4_000 }`. */
-export interface Interval {
-  readonly fromAgoMs: number;
-  readonly toAgoMs: number;
-}
-
-export interface LeaderChange {
-  /** Undefined if the reporting member knew of no leader. */
-  readonly leader: string | undefined;
-  readonly agoMs: number;
+interface LiveLease {
+  /** The granted TTL. */
+  readonly grantedMs: number;
+  /** The remaining TTL, which is unknown without a leader. */
+  readonly leftMs: number | undefined;
+  readonly keyCount: number;
+  /** The most recently attached key. */
+  readonly key: Uint8Array;
 }
 
 export interface LeaseEnd {
@@ -96,10 +97,8 @@ export interface LeaseEnd {
 }
 
 export interface LeaseTimeline {
-  /** Set if the lease still exists: its granted TTL, remaining TTL (0 if unknown) and most recently attached key. */
-  readonly live:
-    | { readonly grantedMs: number; readonly leftMs: number; readonly keyCount: number; readonly key: Uint8Array }
-    | undefined;
+  /** At most one of `live` and `end` is set. With neither, no member knows the lease. */
+  readonly live: LiveLease | undefined;
   readonly end: LeaseEnd | undefined;
   readonly renewal: Renewal | undefined;
   /** The lease has existed since at least this time; 0 if no member has a record of a grant or renewal. */
@@ -112,17 +111,12 @@ export interface LeaseTimeline {
   readonly outages: readonly Outage[];
   /** The periods since about the last renewal in which the member that received it had no leader, or was paused. */
   readonly interruptions: readonly Interval[];
-  /** Oldest first. An active freeze ends at 0. */
+  /** The freezes since about the last renewal, oldest first. */
   readonly freezes: readonly Interval[];
   /** Members that may have received a later renewal, but cannot report it. */
   readonly missing: readonly MissingMember[];
-  /** How far back the records of the longest-running member reach. */
-  readonly recordedMs: number;
-}
-
-export interface Outage extends Interval {
-  /** A majority of the members was running at its end. Otherwise the other members may have had a leader. */
-  readonly isConfirmed: boolean;
+  /** How far back the records of the longest-running member reach; undefined if no member provided any. */
+  readonly recordedMs: number | undefined;
 }
 
 /** A member that did not respond, or that started too recently. */
@@ -148,94 +142,130 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     response === undefined ? [] : [{ ...member, response: ageResponse(response, nowMs - receivedAtMs) }],
   );
   const responses = received.map(({ response }) => response);
+  const records = { reports, received, responses };
+  const basics = collectBasics(records);
+  const state = findState(responses);
+  if (state.type === 'live') return addLife(basics, state.live, records);
+  if (state.type === 'ended') return addEnd(basics, state.end, records);
+  return basics;
+}
 
-  // 1. Decide whether the lease still exists, or has ended.
-  const { existing, end } = findState(responses);
-  const endAgoMs = end?.agoMs ?? 0;
-  const grantedMs = end?.grantedMs ?? Number(existing?.grantedMs ?? 0n);
+interface Records {
+  /** One for each member. */
+  readonly reports: readonly MemberReport[];
+  /** The reports that have a response, with all ages relative to the same time. */
+  readonly received: readonly SuccessfulReport[];
+  /** The responses of `received`. */
+  readonly responses: readonly ExplainResponse[];
+}
 
-  // 2. Find its last renewal or, without a record of one, the earliest time at which that can have been.
-  const freezes = findFreezes(received);
-  const outages = findOutages(responses, reports.length);
-  // The last renewal was at most `survivalMsMax` before the end. Freezes and outages do not count towards that, because
-  // no lease expires during them.
-  const suspensions = [...freezes, ...outages].sort((a, b) => b.toAgoMs - a.toAgoMs);
-  const earliestAgoMs = rewindLeaseClock(endAgoMs, survivalMsMax(grantedMs), suspensions);
-  const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
-  const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
+type LeaseState =
+  | { readonly type: 'live'; readonly live: LiveLease }
+  | { readonly type: 'ended'; readonly end: LeaseEnd }
+  | { readonly type: 'unknown' };
 
-  // 3. Select the incidents that can explain the end: those between the last renewal and the end.
-  const recent = findRecentInterval(renewedAgoMs, endAgoMs, renewal?.isGrant === true);
-  const isRecent = (each: Interval): boolean => overlaps(each, recent);
-  const ofRenewingMember = received.find(({ name }) => name === renewal?.member)?.response;
+function findState(responses: readonly ExplainResponse[]): LeaseState {
+  const listings = responses
+    .flatMap(({ life }) => life ?? [])
+    .map(({ grantedMs, leftMs, keyCount, key }) => ({
+      grantedMs: Number(grantedMs),
+      leftMs: leftMs === 0n ? undefined : Number(leftMs),
+      keyCount: Number(keyCount),
+      key,
+    }));
+  // A remaining TTL comes from the leader, and proves that the lease exists.
+  const confirmed = listings.find(({ leftMs = 0 }) => leftMs > 0);
+  if (confirmed !== undefined) return { type: 'live', live: confirmed };
+  // A member without a leader may still list a lease that has ended, so another's record of the end takes precedence.
+  const end = mergeEnds(responses);
+  if (end !== undefined) return { type: 'ended', end };
+  return listings[0] === undefined ? { type: 'unknown' } : { type: 'live', live: listings[0] };
+}
+
+/** Returns what does not depend on the lease's state. For an unknown lease, that is the whole timeline. */
+function collectBasics({ reports, received, responses }: Records): LeaseTimeline {
+  const renewals = responses.flatMap((response) => response.renewals ?? []);
   return {
-    live: existing && {
-      grantedMs,
-      leftMs: Number(existing.leftMs),
-      keyCount: Number(existing.keyCount),
-      key: existing.key,
-    },
-    end,
-    renewal,
-    existedAgoMs: Math.max(
-      0,
-      ...responses.map(({ renewals }) => Number(renewals?.firstAgoMs || renewals?.lastAgoMs || 0n)),
-    ),
-    reappearedAgoMs: Math.max(0, ...responses.map(({ renewals }) => Number(renewals?.backAgoMs ?? 0n))),
-    leaderChanges: end === undefined ? [] : findLeaderChanges(reports, responses, recent),
-    outages: end === undefined ? [] : outages.filter(isRecent),
-    interruptions: ofRenewingMember ? findGaps(findPeriodsWithLeader(ofRenewingMember)).filter(isRecent) : [],
-    freezes: (existing ?? end) === undefined ? [] : freezes.filter(isRecent),
-    missing: [
-      ...reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
-      ...(mayHaveLostCause(end) ? findStartedSince(received, renewedAgoMs) : []),
-    ],
-    recordedMs: Math.max(0, ...responses.map(({ remembersMs }) => Number(remembersMs))),
+    live: undefined,
+    end: undefined,
+    renewal: findLastRenewal(received),
+    existedAgoMs: earliest(...renewals.map(({ firstAgoMs, lastAgoMs }) => Number(firstAgoMs || lastAgoMs))),
+    reappearedAgoMs: earliest(...renewals.map(({ backAgoMs }) => Number(backAgoMs))),
+    leaderChanges: [],
+    outages: [],
+    interruptions: [],
+    freezes: [],
+    missing: reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
+    recordedMs: earliest(...responses.map(({ remembersMs }) => Number(remembersMs))) || undefined,
   };
 }
 
-/** Returns at most one of the two: a member's report of the existing lease, or its end. */
-function findState(responses: readonly ExplainResponse[]): {
-  readonly existing?: NonNullable<ExplainResponse['life']> | undefined;
-  readonly end?: LeaseEnd;
-} {
-  const listings = responses.flatMap(({ life }) => life ?? []);
-  // A remaining TTL comes from the leader, and proves that the lease exists.
-  const confirmed = listings.find(({ leftMs }) => leftMs > 0n);
-  if (confirmed !== undefined) return { existing: confirmed };
-  // A member without a leader may still list a lease that has ended, so another's record of the end takes precedence.
-  const end = mergeEnds(responses);
-  return end === undefined ? { existing: listings[0] } : { end };
+/** A live lease has no end to explain. Of the incidents, only freezes matter: they show why it has not expired. */
+function addLife(basics: LeaseTimeline, live: LiveLease, { reports, responses }: Records): LeaseTimeline {
+  const { renewal } = basics;
+  const freezes = findFreezes(responses);
+  const suspensions = [...freezes, ...findOutages(responses, reports.length)];
+  const renewedAgoMs = renewal?.agoMs ?? findEarliestRenewal(now, live.grantedMs, suspensions);
+  const recent = findRecentInterval(renewedAgoMs, now, renewal);
+  return { ...basics, live, freezes: freezes.filter((each) => overlaps(each, recent)) };
+}
+
+/** Adds the end, and the incidents that can explain it: those between the last renewal and the end. */
+function addEnd(basics: LeaseTimeline, end: LeaseEnd, { reports, received, responses }: Records): LeaseTimeline {
+  const freezes = findFreezes(responses);
+  const outages = findOutages(responses, reports.length);
+  const earliestAgoMs = findEarliestRenewal(end.agoMs, end.grantedMs, [...freezes, ...outages]);
+  // A renewal before that time belongs to an earlier lease with the same ID.
+  const renewal = basics.renewal && isBefore(basics.renewal.agoMs, earliestAgoMs) ? undefined : basics.renewal;
+  const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
+
+  const recent = findRecentInterval(renewedAgoMs, end.agoMs, renewal);
+  const isRecent = (each: Interval): boolean => overlaps(each, recent);
+  const ofRenewingMember = received.find(({ name }) => name === renewal?.member)?.response;
+  const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
+  return {
+    ...basics,
+    end,
+    renewal,
+    leaderChanges: findLeaderChanges(responses, recent, memberName),
+    outages: outages.filter(isRecent),
+    interruptions: ofRenewingMember ? findInterruptions(ofRenewingMember).filter(isRecent) : [],
+    freezes: freezes.filter(isRecent),
+    missing: [...basics.missing, ...(mayHaveLostCause(end) ? findStartedSince(received, renewedAgoMs) : [])],
+  };
 }
 
 /**
- * Returns the time from the last renewal to the end. A member also records a renewal that it could not serve, so an
- * incident just before a renewal counts too.
+ * Returns the earliest possible time of the last renewal of a lease that lived until `aliveAgoMs`. The `suspensions`
+ * are the freezes and outages, during which no lease expires.
  */
-function findRecentInterval(renewedAgoMs: number, endAgoMs: number, isGrant: boolean): Interval {
-  // The two times may come from different members. The interval must not be reversed if the renewal seems later.
-  const earlierAgoMs = Math.max(renewedAgoMs, endAgoMs);
-  return { fromAgoMs: earlierAgoMs + (isGrant ? 0 : failoverMs), toAgoMs: endAgoMs };
+function findEarliestRenewal(aliveAgoMs: number, ttlMs: number, suspensions: readonly Interval[]): number {
+  return rewindLeaseClock(aliveAgoMs, survivalMsMax(ttlMs), suspensions);
 }
 
-/** Whether `one` begins before `other` ends, and does not end before `other` begins. */
-function overlaps(one: Interval, other: Interval): boolean {
-  return one.fromAgoMs > other.toAgoMs && one.toAgoMs <= other.fromAgoMs;
+/**
+ * Returns the time from the last renewal until `toAgoMs`. A member also records a renewal that it could not serve, so
+ * an incident just before a renewal counts too.
+ */
+function findRecentInterval(renewedAgoMs: number, toAgoMs: number, renewal: Renewal | undefined): Interval {
+  // The two times may come from different members. The interval must not be reversed if the renewal seems later.
+  const fromAgoMs = earliest(renewedAgoMs, toAgoMs);
+  return { fromAgoMs: renewal?.isGrant ? fromAgoMs : goBack(fromAgoMs, failoverMs), toAgoMs };
 }
 
 /**
  * An emptied lease, or a revocation by a known client, explains itself. The cause of an expiry or an anonymous
  * revocation may have been recorded only by a member that has restarted since.
  */
-function mayHaveLostCause(end: LeaseEnd | undefined): boolean {
-  return end?.cause === 'expired' || (end?.cause === 'revoked' && end.revokedBy === '');
+function mayHaveLostCause(end: LeaseEnd): boolean {
+  return end.cause === 'expired' || (end.cause === 'revoked' && end.revokedBy === '');
 }
 
 /** A member's `remembersMs` is its uptime. It has no earlier records. */
 function findStartedSince(received: readonly SuccessfulReport[], agoMs: number): readonly MissingMember[] {
   return received
     .map(({ name, response }) => ({ name, startedAgoMs: Number(response.remembersMs) }))
-    .filter(({ startedAgoMs }) => startedAgoMs < agoMs);
+    .filter(({ startedAgoMs }) => isBefore(agoMs, startedAgoMs));
 }
 
 /**
@@ -264,39 +294,7 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
   };
 }
 
-/**
- * Uses the records of the longest-running member. A restarted member replays old freezes from its log, and so gives
- * them wrong times.
- */
-function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
-  const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
-  const incidents = longestRunning?.response.incidents ?? [];
-  const changes = incidents.filter(({ kind }) => kind === IncidentKind.FROZEN || kind === IncidentKind.THAWED);
-  return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
-    // A finished freeze ends at least 1 ms ago, because 0 marks an active one.
-    if (kind === IncidentKind.THAWED) {
-      return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
-    }
-    return index === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];
-  });
-}
-
-/**
- * Goes back from `agoMs` until `leaseMs` have passed outside the `suspensions`, which are oldest first. For example,
- * going back 10 s from now, with a freeze from 8 s to 3 s ago, ends 15 s ago.
- */
-export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
-  let resultAgoMs = agoMs + leaseMs;
-  for (const { fromAgoMs, toAgoMs } of suspensions.toReversed()) {
-    const isReached = toAgoMs <= resultAgoMs;
-    // Only the part of a suspension that precedes `agoMs` counts.
-    if (isReached) resultAgoMs += Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs));
-  }
-  return resultAgoMs;
-}
-
-/** A renewal before `earliestAgoMs` belongs to an earlier lease with the same ID, and is ignored. */
-function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: number): Renewal | undefined {
+function findLastRenewal(received: readonly SuccessfulReport[]): Renewal | undefined {
   const renewals = received.flatMap(({ name, response: { renewals: each } }): readonly Renewal[] => {
     if (!each || each.lastAgoMs === 0n) return [];
     const { address, user, onlyGranted: isGrant } = each;
@@ -314,69 +312,5 @@ function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: n
     ];
   });
   // A client that switched members has left an older record on the previous one.
-  const [last] = renewals.sort((a, b) => a.agoMs - b.agoMs);
-  return last !== undefined && last.agoMs <= earliestAgoMs ? last : undefined;
-}
-
-export function lengthMs({ fromAgoMs, toAgoMs }: Interval): number {
-  return fromAgoMs - toAgoMs;
-}
-
-export function findLongest(intervals: readonly Interval[]): Interval | undefined {
-  return [...intervals].sort((a, b) => lengthMs(b) - lengthMs(a))[0];
-}
-
-/** Returns the parts of `intervals` that are in none of `others`, in the same order. */
-function subtract(intervals: readonly Interval[], others: readonly Interval[]): readonly Interval[] {
-  return others.reduce(
-    (rest, other) =>
-      rest
-        .flatMap(({ fromAgoMs, toAgoMs }) => [
-          { fromAgoMs, toAgoMs: Math.max(toAgoMs, other.fromAgoMs) },
-          { fromAgoMs: Math.min(fromAgoMs, other.toAgoMs), toAgoMs },
-        ])
-        .filter((part) => lengthMs(part) > 0),
-    intervals,
-  );
-}
-
-/** Returns the periods in which a member was running and knew a leader. */
-function findPeriodsWithLeader({ incidents }: ExplainResponse): readonly Interval[] {
-  const changes = incidents.filter(({ kind }) => kind === IncidentKind.LEADER);
-  const periods = changes.flatMap(({ member, agoMs }, index) =>
-    member === 0n ? [] : [{ fromAgoMs: Number(agoMs), toAgoMs: Number(changes[index + 1]?.agoMs ?? 0n) }],
-  );
-  const stalls = incidents
-    .filter(({ kind }) => kind === IncidentKind.STALLED)
-    .map(({ agoMs, lastedMs }) => ({ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Number(agoMs) }));
-  return subtract(periods, stalls);
-}
-
-/** Returns the time between and after the periods, oldest first. What precedes them may not be on record. */
-function findGaps(periods: readonly Interval[]): readonly Interval[] {
-  return subtract([{ fromAgoMs: Math.max(0, ...periods.map(({ fromAgoMs }) => fromAgoMs)), toAgoMs: 0 }], periods);
-}
-
-/** Returns the periods in which no responding member knew a leader. */
-function findOutages(responses: readonly ExplainResponse[], memberCount: number): readonly Outage[] {
-  return findGaps(responses.flatMap(findPeriodsWithLeader)).map((outage) => ({
-    ...outage,
-    isConfirmed: responses.filter(({ remembersMs }) => Number(remembersMs) >= outage.toAgoMs).length > memberCount / 2,
-  }));
-}
-
-/** Returns the leader changes in the interval, as seen by the member that had a leader for most of it. */
-function findLeaderChanges(
-  reports: readonly MemberReport[],
-  responses: readonly ExplainResponse[],
-  interval: Interval,
-): readonly LeaderChange[] {
-  const leaderlessMs = (response: ExplainResponse): number =>
-    subtract([interval], findPeriodsWithLeader(response)).reduce((sum, each) => sum + lengthMs(each), 0);
-  const [witness] = [...responses].sort((a, b) => leaderlessMs(a) - leaderlessMs(b));
-  const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
-  return (witness?.incidents ?? [])
-    .filter(({ kind }) => kind === IncidentKind.LEADER)
-    .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }))
-    .filter(({ agoMs }) => agoMs <= interval.fromAgoMs && agoMs >= interval.toAgoMs);
+  return renewals.sort((a, b) => a.agoMs - b.agoMs)[0];
 }

@@ -3,8 +3,9 @@ import { expect, test } from 'vitest';
 import { inferCause } from '../../../src/tools/diagnosis/conclusion.ts';
 import { explain } from '../../../src/tools/diagnosis/explain.ts';
 import type { ExplainResponse } from '../../../src/tools/diagnosis/explain-response.ts';
+import { holderRows } from '../../../src/tools/diagnosis/holder-rows.ts';
 import { HolderTracker } from '../../../src/tools/diagnosis/holders.ts';
-import { formatDuration, formatTimestamp, holderRows, timelineRows } from '../../../src/tools/diagnosis/rows.ts';
+import { formatDuration, formatTimestamp, timelineRows } from '../../../src/tools/diagnosis/rows.ts';
 import { buildTimeline, type MemberReport } from '../../../src/tools/diagnosis/timeline.ts';
 
 type End = NonNullable<ExplainResponse['end']>;
@@ -292,8 +293,8 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
     lease: 3n,
     token: 4n,
     identity: {},
-    from: 8n,
-    to: undefined,
+    fromRevision: 8n,
+    toRevision: undefined,
     hasWaited: true,
   };
   const first = {
@@ -301,8 +302,8 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
     lease: 1n,
     token: 2n,
     identity: {},
-    from: 2n,
-    to: 8n,
+    fromRevision: 2n,
+    toRevision: 8n,
     cause: undefined,
     hasWaited: false,
   };
@@ -326,8 +327,8 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   event(0, 'lock/a', 11, 6, 10);
   event(1, 'lock/a', 12);
   const own = [
-    { key: 'lock/a', lease: 5n, token: 10n, from: 10n, to: 11n, cause: 'replaced', hasWaited: false },
-    { key: 'lock/a', lease: 6n, token: 10n, from: 11n, to: 12n, cause: undefined, hasWaited: false },
+    { key: 'lock/a', lease: 5n, token: 10n, fromRevision: 10n, toRevision: 11n, cause: 'replaced', hasWaited: false },
+    { key: 'lock/a', lease: 6n, token: 10n, fromRevision: 11n, toRevision: 12n, cause: undefined, hasWaited: false },
   ];
   expect(tracker.history).toEqual({
     past: own,
@@ -383,7 +384,7 @@ test.each([
     tracker.apply({ type: step[0] === '+' ? 0 : 1, kv });
   }
   const { present, waiting } = tracker.history;
-  expect(present.map(({ key, from }) => `${key.slice(2)}@${from}`).join(' ')).toBe(holders);
+  expect(present.map(({ key, fromRevision }) => `${key.slice(2)}@${fromRevision}`).join(' ')).toBe(holders);
   expect(waiting.map(({ key }) => key.slice(2)).join(' ')).toBe(waiters);
 });
 

@@ -41,15 +41,15 @@ Without a quorum, shows one member's local copy. See docs/operate/troubleshootin
     show(context, rows, {
       key: name,
       ...(isLocal && { isLocal }),
-      holders: holders.map(({ holder: { key, from, to, token, identity, heldMs, isHeldLowerBound }, explanation }) => ({
-        key,
-        from,
-        to: to ?? 0n,
+      holders: holders.map(({ holder, explanation }) => ({
+        key: holder.key,
+        from: holder.fromRevision,
+        to: holder.toRevision ?? 0n,
         ...(explanation && toJson(explanation)),
-        token,
-        heldMs,
-        isHeldLowerBound,
-        ...identity,
+        token: holder.token,
+        heldMs: holder.heldMs,
+        isHeldLowerBound: holder.isHeldLowerBound,
+        ...holder.identity,
       })),
       waiting: waiting.map(({ key }) => key),
       waiters: waiting.map(({ key, token, lease, identity }) => ({ key, token, lease: hex16(lease), ...identity })),

@@ -1,7 +1,7 @@
 /** Draws who waited for a lock and held it when, and which holds were lost, from the history that the cluster keeps. */
 import type { JSX } from 'preact';
 import { formatParticipant } from '../../../client/listing/format.ts';
-import { mayHaveBeenGone } from '../../diagnosis/rows.ts';
+import { mayHaveBeenGone } from '../../diagnosis/hold-conclusions.ts';
 import { formatTime } from '../format.ts';
 import { describeRecordedLoss } from '../loss-sentences.ts';
 import type { Reading } from '../reading.ts';
@@ -31,12 +31,12 @@ function findTurns(explanation: Explanation | undefined): readonly Turn[] {
   // The holds of a job's lock do not show whether its runs have succeeded.
   if (explanation?.type !== 'key' || explanation.job !== undefined) return [];
   const { past = [], present = [] } = Object.groupBy(explanation.holders, ({ holder }) =>
-    holder.to === undefined ? 'present' : 'past',
+    holder.toRevision === undefined ? 'present' : 'past',
   );
   const holds = [...past, ...present.slice(0, currentMax)].flatMap(({ holder, explanation: ofLease }): Turn[] => {
-    const { identity = {}, lease, token, cause, to, hasWaited, enteredAt, grantedAt, endedAt } = holder;
-    const grantedMs = grantedAt?.atMs ?? (to === undefined ? Date.now() - (holder.heldMs ?? 0) : undefined);
-    if (grantedMs === undefined || (to !== undefined && endedAt === undefined)) return [];
+    const { identity = {}, lease, token, cause, toRevision, hasWaited, enteredAt, acquiredAt, endedAt } = holder;
+    const grantedMs = acquiredAt?.atMs ?? (toRevision === undefined ? Date.now() - (holder.heldMs ?? 0) : undefined);
+    if (grantedMs === undefined || (toRevision !== undefined && endedAt === undefined)) return [];
     const enteredMs = hasWaited ? (enteredAt?.atMs ?? grantedMs) : grantedMs;
     const loss = describeRecordedLoss(identity) ?? (cause === 'expired' ? 'Its lease expired.' : undefined);
     const isUnconfirmed = cause === 'expired' && mayHaveBeenGone(holder, ofLease?.nowMs ?? 0, ofLease?.timeline);
