@@ -41,6 +41,9 @@ export const credentials = (): RequestCredentials => (origins.includes(location.
 /** The origin of the selected member, or an empty string for the member that served the page. */
 export const currentOrigin = (): string => origin;
 
+/** Whether the selected member is the page's own, which is the one that served it. */
+export const usesOwnMember = (): boolean => origin === '';
+
 /**
  * Switches to whichever member first reports that it is ready: the one that served the page, or one at these URLs. With
  * `livez`, any running member will do. Resolves to whether any passed the check.
@@ -63,7 +66,7 @@ export function passes(check: Check): Promise<boolean> {
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */
 export async function failBack(): Promise<void> {
-  if (origin === '' || isCheckingOwn) return;
+  if (usesOwnMember() || isCheckingOwn) return;
   isCheckingOwn = true;
   origin = await checkHealth('', 'readyz', failbackTimeoutMs).catch(() => origin);
   isCheckingOwn = false;

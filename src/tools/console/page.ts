@@ -1,7 +1,7 @@
 /** Starts the console. The whole page is rendered again after each poll, and whenever its state or address changes. */
 import { type ComponentChildren, Fragment, h, options, render } from 'preact';
 import { escapeControls } from '../../client/listing/escape.ts';
-import { pollForever } from './connection.ts';
+import { pollForever } from './poll.ts';
 import { onChange } from './redraw.ts';
 import { App } from './views/app.tsx';
 

@@ -10,7 +10,7 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/ho
 import { leasectl } from '../actions.ts';
 import { type ClusterStatus, type ExpiringLeases, fetchExpiringLeases, isSignedIn } from '../api.ts';
 import { findLeader } from '../availability.ts';
-import { connection, leave, toggleForm, togglePause } from '../connection.ts';
+import { connection, togglePause } from '../connection.ts';
 import { EventLog } from '../event-log.ts';
 import { formatCount, formatTime, formatUser, formatZone, memberName, shorten } from '../format.ts';
 import {
@@ -25,6 +25,7 @@ import {
 import { useReading } from '../reading.ts';
 import { currentRoute, href, type Route, type View } from '../route.ts';
 import { currentScope, withNamespace } from '../scope.ts';
+import { form, isFormShown, leave, toggleForm } from '../sign-in.ts';
 import { type Survey, takeSurvey } from '../survey.ts';
 import { ActionDialog } from './dialog.tsx';
 import { EventsView } from './events.tsx';
@@ -72,7 +73,7 @@ const tabs: readonly (readonly [string, View, View?])[] = [
 ];
 
 export function App(): JSX.Element {
-  const { status, notice, form, session } = connection;
+  const { status, notice, userEpoch } = connection;
   return (
     <>
       <Header />
@@ -80,18 +81,17 @@ export function App(): JSX.Element {
         <>
           <Notices notices={notice === undefined ? [] : [notice]} isOpen />
           <Banner />
-          {form !== 'none' && <SignIn />}
+          {isFormShown() && <SignIn />}
         </>
       ) : (
-        <Session key={session} status={status} />
+        <Session key={userEpoch} status={status} />
       )}
     </>
   );
 }
 
 function Header(): JSX.Element {
-  // `form` is `wanted` if a user whom a certificate identifies has asked to sign in with a password instead.
-  const { form, isPaused, status } = connection;
+  const { isPaused, status } = connection;
   const { user, namespace } = currentScope();
   return (
     <header>
@@ -113,8 +113,8 @@ function Header(): JSX.Element {
           Sign out
         </button>
       )}
-      {(form === 'wanted' || (user !== '' && !isSignedIn())) && (
-        <button id="change-user" type="button" aria-pressed={form === 'wanted'} onClick={toggleForm}>
+      {(form.isRequested || (user !== '' && !isSignedIn())) && (
+        <button id="change-user" type="button" aria-pressed={form.isRequested} onClick={toggleForm}>
           Use a password
         </button>
       )}
@@ -123,8 +123,8 @@ function Header(): JSX.Element {
 }
 
 function describeConnection(): string {
-  const { status, isConnected, isPaused, polledAtMs, form, notice, banner } = connection;
-  if (form !== 'none' && status === undefined) return 'Sign in to see more';
+  const { status, isConnected, isPaused, polledAtMs, notice, banner } = connection;
+  if (isFormShown() && status === undefined) return 'Sign in to see more';
   if (status === undefined) return (notice ?? banner) === undefined ? 'Connecting …' : '';
   if (isPaused) return `Not updated since ${formatTime(polledAtMs)}`;
   if (!isConnected) return `As of ${formatTime(polledAtMs)}`;

@@ -1,7 +1,7 @@
 /** Draws two charts of the last few minutes: a line for the renewal rate, and bars for expiry lag. */
 import type { JSX } from 'preact';
-import { rateHistory } from '../connection.ts';
 import { formatCount, formatDelay } from '../format.ts';
+import { rateHistory } from '../poll.ts';
 import { retentionMs } from '../rates.ts';
 
 /** The size of the SVG viewBox, which is scaled to fit its container. */

@@ -1,7 +1,16 @@
 /** The form for a user's name and password. What was typed is discarded with it. */
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { connection, submitPassword } from '../connection.ts';
+import { poll } from '../poll.ts';
+import { form, type SignInError, submitPassword } from '../sign-in.ts';
+
+const errorTexts = {
+  invalidToken: 'You are signed out: the token is no longer valid.',
+  noQuorum: 'No member can check the password, because signing in needs a quorum.',
+  wrongPassword: 'The name or the password is wrong.',
+};
+
+const describeError = (error: SignInError): string => (error.type === 'other' ? error.text : errorTexts[error.type]);
 
 export function SignIn(): JSX.Element {
   const [isPending, setPending] = useState(false);
@@ -11,7 +20,7 @@ export function SignIn(): JSX.Element {
     event.preventDefault();
     const data = new FormData(event.currentTarget as HTMLFormElement);
     setPending(true);
-    await submitPassword(String(data.get('name')), String(data.get('password')));
+    if (await submitPassword(String(data.get('name')), String(data.get('password')))) await poll();
     setPending(false);
   };
   return (
@@ -28,7 +37,7 @@ export function SignIn(): JSX.Element {
         Password <input name="password" type="password" autocomplete="current-password" required />
       </label>
       <p id="sign-in-error" class="bad" role="alert">
-        {connection.signInError}
+        {form.error && describeError(form.error)}
       </p>
       <button type="submit" class="primary">
         {isPending ? 'Signing in …' : 'Sign in'}
