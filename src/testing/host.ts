@@ -123,7 +123,7 @@ export class Host implements Clock {
     return this.#paused;
   }
 
-  /** True if the process has ended or has not started. */
+  /** True from `stop` until `start`. */
   get stopped(): boolean {
     return this.#stopped;
   }
