@@ -144,7 +144,10 @@ export class TcpProxy {
     this.#flows[direction].bytesPerSecond = bytesPerSecond;
   }
 
-  /** Lets that many more bytes pass in this direction, over all connections, and cuts the one that carries the last. */
+  /**
+   * Lets that many more bytes pass in this direction, over all connections, and cuts the one that carries the last. The
+   * cut does not wait for a `delay`, so bytes that are still delayed are lost.
+   */
   cutAfter(direction: Direction, bytes: number): void {
     this.#flows[direction].bytesUntilCut = bytes;
   }
