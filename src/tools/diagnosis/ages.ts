@@ -24,8 +24,9 @@ export const goBack = (agoMs: number, ms: number): number => agoMs + ms;
 export const lengthMs = ({ fromAgoMs, toAgoMs }: Interval): number => fromAgoMs - toAgoMs;
 export const isOngoing = ({ toAgoMs }: Interval): boolean => toAgoMs === now;
 
+/** Time that is in several intervals counts once. */
 export function totalMs(intervals: readonly Interval[]): number {
-  return intervals.reduce((sum, each) => sum + lengthMs(each), 0);
+  return removeOverlaps(intervals).reduce((sum, each) => sum + lengthMs(each), 0);
 }
 
 export function findLongest(intervals: readonly Interval[]): Interval | undefined {
@@ -55,6 +56,11 @@ export function subtract(intervals: readonly Interval[], others: readonly Interv
   return rest;
 }
 
+/** Returns intervals that cover the same time, and do not overlap. */
+function removeOverlaps(intervals: readonly Interval[]): readonly Interval[] {
+  return intervals.flatMap((each, index) => subtract([each], intervals.slice(0, index)));
+}
+
 /** Returns the time between the intervals, and from the last one until now, oldest first. */
 export function findGaps(intervals: readonly Interval[]): readonly Interval[] {
   return subtract([{ fromAgoMs: earliest(...intervals.map(({ fromAgoMs }) => fromAgoMs)), toAgoMs: now }], intervals);
@@ -65,7 +71,7 @@ export function findGaps(intervals: readonly Interval[]): readonly Interval[] {
  * with a suspension from 8 s to 3 s ago, ends 15 s ago.
  */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, suspensions: readonly Interval[]): number {
-  const latestFirst = suspensions.toSorted((a, b) => a.toAgoMs - b.toAgoMs);
+  const latestFirst = removeOverlaps(suspensions).toSorted((a, b) => a.toAgoMs - b.toAgoMs);
   let resultAgoMs = goBack(agoMs, leaseMs);
   for (const suspension of subtract(latestFirst, [{ fromAgoMs: agoMs, toAgoMs: now }])) {
     if (isBefore(suspension.toAgoMs, resultAgoMs)) break;

@@ -402,3 +402,23 @@ test('after a compaction during the replay, only the keys that then existed hold
   tracker.addExisting(kv(2n));
   expect(tracker.history).toMatchObject({ present: [{ key: 'q/2' }], waiting: [] });
 });
+
+test('an outage during a freeze does not make a renewal of an earlier lease seem recent', () => {
+  const leaders = [
+    [1, 200_000],
+    [0, 60_000],
+    [1, 30_000],
+  ] as const;
+  const renewalAt = (agoMs: number) => {
+    const { response, ...member } = report(1, leaders, {
+      end: expired,
+      renewals: renewed(agoMs),
+      remembersMs: 200_000n,
+    });
+    const thawed = { kind: 4, agoMs: 25_000n, lastedMs: 40_000n, member: 0n };
+    return buildTimeline([{ ...member, response: { ...response, incidents: [...response.incidents, thawed] } }])
+      .renewal;
+  };
+  // The lease ended 20 s ago, can have survived 26 s, and was frozen for 40 s.
+  expect([renewalAt(86_000)?.agoMs, renewalAt(87_000)?.agoMs]).toEqual([86_000, undefined]);
+});
