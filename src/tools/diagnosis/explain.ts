@@ -111,7 +111,7 @@ export async function explain<R extends MemberReport>(
   let subject = await resolveName(name, sources, { isLock, pastMax });
   // The user may have typed a lock's prefix, such as `invoice/`.
   if (subject.type === 'nothing' && /[^/]\/$/.test(name)) {
-    subject = await resolveName(name.slice(0, -1), sources, { isLock: false, pastMax });
+    subject = await resolveName(name.slice(0, -1), sources, { isLock, pastMax });
   }
   if (subject.type === 'lease') return { ...subject, rows: subject.explanation.rows };
   if (subject.type === 'queue') return await explainQueue(sources, subject.queue, subject.key);

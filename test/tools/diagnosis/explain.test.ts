@@ -422,3 +422,12 @@ test('an outage during a freeze does not make a renewal of an earlier lease seem
   // The lease ended 20 s ago, can have survived 26 s, and was frozen for 40 s.
   expect([renewalAt(86_000)?.agoMs, renewalAt(87_000)?.agoMs]).toEqual([86_000, undefined]);
 });
+
+test("a lock's name with a final slash is not read as a lease ID", async () => {
+  const sources = {
+    nowMs: () => 0,
+    fetchReports: async () => [report(1, stableLeader, { end: expired })],
+    replay: async () => ({ isLocal: false, readValue: async () => undefined, readHoldTimes: async () => [] }),
+  };
+  expect((await explain('ab/', sources, { isLock: true })).type).toBe('nothing');
+});
