@@ -57,7 +57,9 @@ export function describeFailover(use: string): Banner | undefined {
 
 /** Returns the banner for a failed request, with links to the pages of other members. */
 export function describeFailure(problem: string): Banner {
-  return { text: `${ownName} ${problem}.`, links: isBehindCommand() ? [] : others };
+  const used = findOtherInUse();
+  const links = isBehindCommand() ? [] : others.filter((member) => member !== used);
+  return { text: `${used?.name ?? ownName} ${problem}.`, links };
 }
 
 function findOtherInUse(): MemberLink | undefined {
