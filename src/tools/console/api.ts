@@ -140,9 +140,17 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
   throw new ApiError(response.status, message ?? response.statusText);
 }
 
+/** The connection may break, or the timeout pass, after the headers have arrived. */
+async function readJson<T>(response: Response): Promise<T> {
+  const body = await response.text().catch(() => {
+    throw new ApiError(0, 'the member is not responding');
+  });
+  return JSON.parse(body) as T;
+}
+
 /** Sends a unary request. Throws an `ApiError` if it fails. */
 export async function callUnary<T>(path: string, request: object, origin = currentOrigin()): Promise<T> {
-  return (await (await post(urlOf(origin, path), [request], requestTimeoutMs)).json()) as T;
+  return await readJson(await post(urlOf(origin, path), [request], requestTimeoutMs));
 }
 
 /**
@@ -151,7 +159,7 @@ export async function callUnary<T>(path: string, request: object, origin = curre
  */
 export async function callWrite<T>(path: string, request: object, act: JobAct | 'true' = 'true'): Promise<T> {
   const metadata = { [`Grpc-Metadata-${administrativeKey}`]: act };
-  return (await (await post(urlOf(currentOrigin(), path), [request], writeTimeoutMs, metadata)).json()) as T;
+  return await readJson(await post(urlOf(currentOrigin(), path), [request], writeTimeoutMs, metadata));
 }
 
 /**

@@ -37,3 +37,11 @@ test('after a failover, the banner names the member that has returned an error',
     links: [{ name: 'n3' }],
   });
 });
+
+test('a response that breaks off counts as no response', async () => {
+  const page = await loadPage();
+  await page.poll();
+  page.respond = () => new Response(new ReadableStream({ pull: (stream) => stream.error(new TypeError('reset')) }));
+  await page.poll();
+  expect(page.connection.banner?.text).toBe('n1 is not responding.');
+});
