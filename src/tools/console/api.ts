@@ -220,7 +220,9 @@ export const fetchStatus = ({ history = false } = {}): Promise<ClusterStatus> =>
 /** The members without their reports, from the one that served the page. It needs no user and no quorum. */
 export async function fetchMembers(): Promise<ClusterStatus> {
   const signal = AbortSignal.timeout(requestTimeoutMs);
-  return await (await fetch(urlOf('', '/console/members.json'), { signal })).json();
+  const response = await fetch(urlOf('', '/console/members.json'), { signal });
+  if (!response.ok) throw new ApiError(response.status, response.statusText);
+  return await readJson(response);
 }
 /** Whether the lease no longer exists. */
 export const hasEnded = async (ID: string): Promise<boolean> =>

@@ -45,3 +45,9 @@ test('a response that breaks off counts as no response', async () => {
   await page.poll();
   expect(page.connection.banner?.text).toBe('n1 is not responding.');
 });
+
+test('a poll that needs a user survives an error for the list of members', async () => {
+  const page = await loadPage();
+  page.respond = (url) => Response.json({ message: 'no' }, { status: url.endsWith('/look') ? 401 : 503 });
+  await expect(page.poll()).resolves.toBeUndefined();
+});
