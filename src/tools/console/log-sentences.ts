@@ -184,6 +184,11 @@ function describeActivity({ message, fields, source, member }: Line): Sentence |
     windowMs,
     text: () => `${source} ${predicate}.`,
   });
+  // Lines about different peers are not repetitions, so the topic includes the peer's name.
+  const didWithPeer = (predicate: string): Sentence => ({
+    ...did(predicate, changeWindowMs),
+    topic: `${source} ${predicate}`,
+  });
   const took = formatDelay(Number(fields['tookMs']));
   const leaderless = /^no leader for (\d+) s/.exec(message)?.[1];
   if (leaderless !== undefined) {
@@ -197,8 +202,8 @@ function describeActivity({ message, fields, source, member }: Line): Sentence |
   if (message === 'stopping') return did('is stopping', changeWindowMs);
   if (message.startsWith('catching up with the leader')) return did('began to catch up with the leader');
   if (message === 'caught up with the leader') return did(`caught up with the leader in ${took}`);
-  if (message === 'sent a snapshot') return did(`sent a snapshot to ${member('to')}`, changeWindowMs);
-  if (message === 'installed a snapshot') return did(`installed a snapshot from ${member('from')}`, changeWindowMs);
+  if (message === 'sent a snapshot') return didWithPeer(`sent a snapshot to ${member('to')}`);
+  if (message === 'installed a snapshot') return didWithPeer(`installed a snapshot from ${member('from')}`);
   if (message === 'apply request took too long') return did(`took ${took} to apply requests`);
   if (message.startsWith('leader failed to send out heartbeat')) {
     return did(`was stalled for ${took}, and sent its heartbeats late`);

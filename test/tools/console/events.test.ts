@@ -240,3 +240,9 @@ test('each audit line is an event that names who did what', () => {
   const revoke = line(1, 'lease revoke', { user: 'root', address: '10.0.0.7:41000', lease: '255' });
   expect(mergeEvents(status({ 1: { lines: [revoke] } }), [])).toMatchObject([{ details: 'lease: ff' }]);
 });
+
+test('snapshots to two members are two events', () => {
+  const lines = [line(1, 'sent a snapshot', { to: '2' }), line(2, 'sent a snapshot', { to: '3' })];
+  const events = mergeEvents(status({ 1: { lines }, 2: undefined, 3: undefined }), []);
+  expect(events.map(({ text }) => text)).toEqual(['n1 sent a snapshot to n3.', 'n1 sent a snapshot to n2.']);
+});
