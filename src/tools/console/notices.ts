@@ -196,7 +196,9 @@ export function renewalNotices(
       ? { text: 'Open the job', href: href('job', job) }
       : { text: 'Open the lock', href: href('lock', { name: lock.name }) },
   });
-  return summarize(late, toNotice, 'locks', 'held by processes that have missed their renewals');
+  const { ofLocks = [], ofJobs = [] } = Object.groupBy(late, ({ job }) => (job ? 'ofJobs' : 'ofLocks'));
+  const state = 'held by processes that have missed their renewals';
+  return [...summarize(ofLocks, toNotice, 'locks', state), ...summarize(ofJobs, toNotice, 'jobs', state)];
 }
 
 export const isHeldLong = ({ held }: Lock): boolean => (held?.heldMs ?? 0) >= longHoldMs;
