@@ -135,8 +135,10 @@ async function measurePuts(
     lastPercent = percent;
     sink.err(`\r${percent} %${percent === 100 ? '\n' : ''}`);
   });
-  await beforeDelete();
+  // The keys are deleted even if `beforeDelete` fails.
+  const [measurement] = await Promise.allSettled([beforeDelete()]);
   const { revision } = await client.delete({ prefix }, { timeout: '30s' });
+  if (measurement.status === 'rejected') throw measurement.reason;
   if (signal.aborted) throw new Exit(exitCodes.interrupted, '');
   if (values.isOn('auto-compact')) {
     sink.out(`Compacting with revision ${revision}\n`);

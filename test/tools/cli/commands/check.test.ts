@@ -33,3 +33,17 @@ test.each(['https://127.0.0.1', '127.0.0.1'])('check datascale reads the metrics
   expect(err).toContain('prefix "used/" has keys');
   expect(out).toContain('Start data scale check');
 });
+
+test('check datascale deletes its keys if the metrics fail after the load', { tags: ['slow'] }, async () => {
+  const fixture = await Fixture.start();
+  onTestFinished(() => fixture.stop());
+  const { registry } = fixture.metrics;
+  const name = 'process_resident_memory_bytes';
+  // Only the first read of the metrics has the gauge.
+  new Gauge({ name, help: 'Memory.', registers: [registry], collect: () => registry.removeSingleMetric(name) }).set(1);
+  const flags = [`--endpoints=127.0.0.1:${fixture.port}`, '--command-timeout=30s'];
+  const { out, err } = await runLeasectl([...flags, 'check', 'datascale', '--prefix=load/']);
+  expect(out).toContain('Start data scale check');
+  expect(err).toContain('cannot read the memory use');
+  expect((await runLeasectl([...flags, 'get', '--prefix', 'load/', '--keys-only', '--limit=1'])).out).toBe('');
+});
