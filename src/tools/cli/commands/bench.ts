@@ -86,14 +86,19 @@ function createWorkloads({ values }: Context, leases: Leases): readonly Workload
   const size = Number(values.number('val-size'));
   if (size < 0) throw badArgs(`--val-size is ${size}; use 0 or more`);
   const value = Buffer.alloc(size);
+  // There may be fewer puts than grants, so only the first leases have a key to read.
+  let putCount = 0;
   return [
     { name: 'grant a lease', call: () => leases.grant(), callsMax: leasesMax },
     { name: 'keep it alive', call: (index) => client.keepAliveOnce(leases.at(index)) },
     {
       name: 'put a key with it',
-      call: (index) => client.put(keyForLease(leases.at(index)), value, { lease: leases.at(index) }),
+      call: (index) => {
+        putCount = index + 1;
+        return client.put(keyForLease(leases.at(index)), value, { lease: leases.at(index) });
+      },
     },
-    { name: 'read the key', call: (index) => client.get(keyForLease(leases.at(index))) },
+    { name: 'read the key', call: (index) => client.get(keyForLease(leases.at(index % putCount))) },
   ];
 }
 

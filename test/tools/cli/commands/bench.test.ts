@@ -2,7 +2,9 @@
  * Tests the output of `leasectl bench`, and its cleanup after finishing or being interrupted.
  * @module-tag slow
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Client } from '../../../../src/client/client.ts';
 import { evaluate, formatResult, summarize, type WorkloadResult } from '../../../../src/tools/cli/bench/results.ts';
 import { leasectl } from '../../../../src/tools/cli/leasectl.ts';
 import { startLeasehold } from '../../../real-clients/targets.ts';
@@ -73,4 +75,17 @@ test('removes its leases and keys when interrupted during the puts', async () =>
   expect(stop.signal.aborted).toBe(true);
   expect(code).toBe(5);
   await expectNothingLeft();
+});
+
+test('reads only existing keys if the puts are slower than the grants', async () => {
+  const { put } = Client.prototype;
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(Client.prototype, 'put').mockImplementation(async function (...args) {
+    await sleep(500);
+    return await put.apply(this, args);
+  });
+  const get = vi.spyOn(Client.prototype, 'get');
+  await runLeasectl([...endpointFlags(), 'bench', '--duration=500ms', '--clients=2']);
+  expect(get.mock.settledResults.length).toBeGreaterThan(1);
+  expect(get.mock.settledResults.filter(({ value }) => value === undefined)).toHaveLength(0);
 });
