@@ -299,7 +299,15 @@ export class TestCluster implements AsyncDisposable {
   /** The leader, once it also serves leases: `primaryTerm` is set only while a member is the primary lessor. */
   #activeLeader(): number | undefined {
     const { leader } = this;
-    return leader === undefined || this.#member(leader).node?.primaryTerm === undefined ? undefined : leader;
+    if (leader === undefined || this.#member(leader).node?.primaryTerm === undefined) return undefined;
+    return this.#reachesMajority(this.#member(leader)) ? leader : undefined;
+  }
+
+  #reachesMajority({ host: from }: TestMember): boolean {
+    const reached = this.#members.filter(
+      ({ up, host }) => up && !host.paused && (host === from || !this.#network.link(from, host).isCut),
+    );
+    return !from.paused && reached.length > this.#members.length / 2;
   }
 
   async #advanceUntil(withinMs: number, condition: () => boolean): Promise<void> {

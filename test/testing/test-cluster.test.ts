@@ -102,3 +102,13 @@ test('reports timeouts, invalid members and use after stop', async () => {
   await cluster.stop();
   await expect(cluster.advance('1s')).rejects.toMatchObject({ code: 'closed' });
 });
+
+test.each(['isolate', 'pause'] as const)(
+  'after %s of the leader, untilLeader waits for its successor',
+  async (fault) => {
+    await using cluster = await TestCluster.start({ members: 3 });
+    const old = await cluster.untilLeader();
+    cluster[fault](old);
+    expect(await cluster.untilLeader()).not.toBe(old);
+  },
+);
