@@ -150,8 +150,9 @@ function describeDataDeletion(txn: Message<'TxnRequest'>): Act | undefined {
   const parts = partsOf(txn);
   const [first, last] = [parts[0], parts.at(-1)];
   if (first === undefined || last === undefined) return undefined;
-  // The parts may be single keys. The last of them is then logged as `rangeEnd`, although it is deleted too.
-  const object = ofRange({ key: first.key, rangeEnd: last.rangeEnd.length > 0 ? last.rangeEnd : last.key });
+  // The last part may be a single key. A range excludes its end, so this one ends at the key after that.
+  const rangeEnd = last.rangeEnd.length > 0 ? last.rangeEnd : Buffer.concat([last.key, Buffer.of(0)]);
+  const object = ofRange({ key: first.key, rangeEnd });
   return { action: 'del', object, hadEffect: (response) => hasDeleted(wire.TxnResponse.decode(response)) };
 }
 

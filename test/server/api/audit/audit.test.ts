@@ -1,8 +1,10 @@
 /** Which requests of clients other than the library leave an audit line, and the bound on refusals. */
 import { expect, onTestFinished, test } from 'vitest';
+import { administrativeKey } from '../../../../src/proto/administrative.ts';
 import { acts } from '../../../../src/server/api/audit/acts.ts';
 import { AuditLog } from '../../../../src/server/api/audit/log.ts';
 import { rpcTraits } from '../../../../src/server/api/rpc-traits.ts';
+import { wire } from '../../../../src/server/api/wire/messages.ts';
 import { probeOnce } from '../../../support/rpc-probe.ts';
 import { Fixture } from '../wire-client.ts';
 
@@ -63,4 +65,11 @@ test('a long name is cut, and marked', () => {
   const { lines, audit } = createLog();
   audit.act('unlock', { lock: 'a'.repeat(256), key: 'a'.repeat(257) }, { peer: '10.0.0.1:1' });
   expect(lines).toMatchObject([{ lock: 'a'.repeat(256), key: `${'a'.repeat(256)}…` }]);
+});
+
+test('the logged range of a deletion of single keys includes the last one', () => {
+  const success = ['a', 'b'].map((key) => ({ requestDeleteRange: { key: Buffer.from(key) } }));
+  const request = wire.TxnRequest.encode({ success: [{ requestTxn: { success } }] });
+  const act = acts['/etcdserverpb.KV/Txn'](request, { metadata: new Map([[administrativeKey, 'true']]) });
+  expect(act).toMatchObject({ action: 'del', object: { key: 'a', rangeEnd: 'b\0' } });
 });
