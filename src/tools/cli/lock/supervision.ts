@@ -101,12 +101,13 @@ export class Supervision {
   #step(): void {
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#killBeforeScan();
     const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
+    const isKillOverdue = this.#phase === 'killing' && monotonicMs() - this.#changedAtMs >= reportDelayMs;
 
     const processes = this.#tree.scan();
     this.#pids = processes.map(({ pid }) => pid);
 
     if (isNextPhaseDue) this.#advancePhase();
-    if (this.#phase === 'killing') this.#kill();
+    if (this.#phase === 'killing') this.#kill(isKillOverdue ? 'unkillable' : 'killed');
     this.#finishOrScanAgain(this.#pidsToAwait(processes));
   }
 
@@ -149,7 +150,7 @@ export class Supervision {
   #killBeforeScan(): void {
     if (this.#state.stop === undefined) this.#report('expiring', this.#pids);
     this.#enter('killing');
-    this.#kill();
+    this.#kill('killed');
   }
 
   #advancePhase(): void {
@@ -169,10 +170,10 @@ export class Supervision {
   }
 
   /** Kills the processes of the last scan. */
-  #kill(): void {
+  #kill(reportAs: 'killed' | 'unkillable'): void {
     if (this.#pids.length === 0) return;
     this.#tree.kill();
-    this.#report(monotonicMs() - this.#changedAtMs < reportDelayMs ? 'killed' : 'unkillable', this.#pids);
+    this.#report(reportAs, this.#pids);
   }
 
   #enter(phase: 'terminating' | 'killing' | 'done'): void {

@@ -109,3 +109,15 @@ test('at the deadline, known processes are killed before the scan, and others af
   run(1);
   expect(calls).toEqual(['kill', 'scan', 'kill']);
 });
+
+test('a process that a slow scan finds at the deadline is not reported as unkillable', () => {
+  const scan = vi.fn(() => [{ pid: 7, isDaemon: false }]);
+  const { times, run } = supervise({ scan });
+  run(8_999);
+  scan.mockReturnValue([]).mockImplementationOnce(() => {
+    vi.setSystemTime(11_000);
+    return [{ pid: 8, isDaemon: false }];
+  });
+  run(5_000);
+  expect(Object.keys(times)).toEqual(['SIGTERM', 'expiring', 'SIGKILL', 'killed']);
+});
