@@ -314,7 +314,8 @@ export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefine
       client === 'leasehold' &&
       (hasExpression || (cron === undefined && pauses.length > 0)) &&
       pauses.every(isPause) &&
-      (request === undefined || (isText(request.occurrence) && [request.attempt, request.untilMs].every(fitsDate)));
+      (request === undefined ||
+        (isText(request.occurrence) && Number.isFinite(request.attempt) && fitsDate(request.untilMs)));
     const scheduled = { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs };
     return isValid ? { scheduled: hasExpression ? scheduled : undefined, pauses, request } : undefined;
   } catch {

@@ -69,6 +69,11 @@ export function planRegistration(position: Position, { attempts, catchUpMs }: Ru
   return state.scheduled?.attempts === attempts ? undefined : withAttempts(state, attempts);
 }
 
+/** Identifies a piece of work across reads. Consecutive stores count as one, so they need only one turn. */
+export function idOf(plan: Work): string {
+  return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
+}
+
 /** The run that an operator waits for. */
 function planRequest({ state, nowMs }: Position): RunPlan | undefined {
   if (state.request === undefined || nowMs >= state.request.untilMs) return undefined;

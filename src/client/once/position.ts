@@ -5,6 +5,7 @@
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { overdueMs } from '../listing/job-status.ts';
+import type { ScheduleValue } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
 import { hasExpression, owingCron, resumeAfterMs } from './due.ts';
 import type { Observation } from './mirror.ts';
@@ -48,9 +49,9 @@ export class PositionTracker {
     return this.#cron;
   }
 
-  /** Call when this instance has written an expression to the schedule's key that was not there. */
-  markStored(): void {
-    this.#wasStored = true;
+  /** Another instance may replace the value before this one reads it back, so the write counts like a read of it. */
+  onStored({ scheduled }: ScheduleValue): void {
+    this.#wasStored ||= hasExpression(scheduled, this.#own);
   }
 
   /** Remembers what a read of the keys, or the copy that watches keep of them, has shown, and returns the position. */

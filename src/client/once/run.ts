@@ -42,9 +42,10 @@ export interface Started {
 
 type FinishedRun = Omit<JobRunMessage, 'name'>;
 
-/** How the call of a job has ended. */
 interface JobEnd {
   readonly outcome: PromiseSettledResult<unknown>;
+  /** The error with which the lock was lost, if it may have ended before the job. */
+  readonly loss: LeaseError | undefined;
   /** The reason of `stop`, if it had aborted by then. A later abort is not why the job has failed. */
   readonly stopReason: unknown;
   readonly duration: number;
@@ -79,30 +80,17 @@ export class StartedRun {
     // After `maxHold`, the lock is lost, and this stops waiting for the job, which may go on running.
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
     const [outcome] = await Promise.allSettled([held.withinMaxHold(() => this.#call(job, stop))]);
-    let loss = held.held() ? undefined : lostError(held.signal);
+    const loss = held.held() ? undefined : lostError(held.signal);
     const stopReason: unknown = stop?.reason;
     held.stopMaxHold();
-    const end: JobEnd = { outcome, stopReason, duration: Math.round(elapsedMs(this.#context.clock, start)) };
+    const duration = Math.round(elapsedMs(this.#context.clock, start));
 
-    // The lock may be gone without this process knowing. So the write requires that the cluster still has it.
-    const guard = loss === undefined ? guardOf(held) : undefined;
-    let write = await this.#record(finishedRun(record.lastRun, end, loss), guard);
-    if (write === 'refused' && loss === undefined) {
-      // Releasing the lock shows why. It rejects with `not_held` if the key is gone although its lease lasts: someone
-      // has removed the lock, perhaps during the run, which is therefore lost. Otherwise the lease has ended after the
-      // job did, or the record has changed, and the result stands.
-      loss = await held.release().then(
-        () => undefined,
-        (error) => (hasCode(error, 'not_held') ? error : undefined),
-      );
-      // No lock is left for a guard. The write still requires an unchanged record, so it replaces no later run.
-      write = await this.#record(finishedRun(record.lastRun, end, loss));
-    }
+    const { end, write } = await this.#recordResult({ outcome, loss, stopReason, duration });
     await held[Symbol.asyncDispose]();
 
-    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finishedRun(record.lastRun, end, loss) });
+    if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finishedRun(record.lastRun, end) });
     if (outcome.status === 'rejected') throw outcome.reason;
-    if (loss !== undefined) throw lostDuringCallbackError(loss);
+    if (end.loss !== undefined) throw lostDuringCallbackError(end.loss);
     if (write !== 'written') {
       const cause = write === 'refused' ? 'its record has changed' : write.message;
       warn(`${subject} succeeded, but could not record that, so it may be repeated as a failure is: ${cause}`);
@@ -125,12 +113,26 @@ export class StartedRun {
   }
 
   /**
-   * Writes the result to the record. During an outage it retries while the lock is held, but only for one TTL, because
-   * the job can run nowhere until the lock is released. Never rejects.
+   * This process knows whether the lock's lease has outlasted the job, but not whether someone has removed the lock's
+   * key. So the write requires that the key exists. Returns `end`, with the loss if it finds such a removal.
    */
-  async #record(lastRun: JobRun, guard?: Guard): Promise<WriteResult> {
+  async #recordResult(end: JobEnd): Promise<{ readonly end: JobEnd; readonly write: WriteResult }> {
+    const { held } = this.#started;
+    if (end.loss !== undefined) return { end, write: await this.#write(end) };
+    const write = await this.#write(end, guardOf(held));
+    if (write !== 'refused') return { end, write };
+    const checkedEnd = { ...end, loss: await findRemovalByRelease(held) };
+    return { end: checkedEnd, write: await this.#write(checkedEnd) };
+  }
+
+  /**
+   * Writes the result unless the record has changed, so even without a guard it replaces no later run. Never rejects.
+   * It always makes one attempt. It retries only while the lock is held, and for one TTL, because the job can run
+   * nowhere until the lock is released.
+   */
+  async #write(end: JobEnd, guard?: Guard): Promise<WriteResult> {
     const { held, record, modRevision, isNamed } = this.#started;
-    const { subject } = this.#request;
+    const lastRun = finishedRun(record.lastRun, end);
     const { period, named } = record;
     // An operator can force another run of an occurrence that has succeeded. If that fails, the success still counts.
     const succeeded = lastRun.result === 'succeeded' || (isNamed ? named.at(-1) : period)?.succeeded === true;
@@ -142,7 +144,8 @@ export class StartedRun {
     const shouldRetry = (error: unknown): error is LeaseError =>
       error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
     const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
-    return await retryOutages(this.#context, { subject, signal: held.signal, shouldRetry }, write).then(
+    const options = { subject: this.#request.subject, signal: held.signal, shouldRetry };
+    return await retryOutages(this.#context, options, write).then(
       (written) => (written === undefined ? 'refused' : 'written'),
       (error: Error) => error,
     );
@@ -155,8 +158,19 @@ export function isInOwnRun(context: ClientContext, name: string): boolean {
   return enclosingScopes().some((scope) => scope.context === context && isDirectlyUnder(queue, scope.key));
 }
 
-/** Adds the result to the run that was recorded at the start. `loss` is the error with which the lock was lost. */
-function finishedRun(started: JobRun, { outcome, stopReason, duration }: JobEnd, loss: Error | undefined): FinishedRun {
+/**
+ * Releases the lock. If its key is gone although its lease lasts, someone has removed it, perhaps during the job, and
+ * this returns the error. If the lease has ended, it did so after the job, which is no loss.
+ */
+function findRemovalByRelease(held: Held): Promise<LeaseError | undefined> {
+  return held.release().then(
+    () => undefined,
+    (error) => (hasCode(error, 'not_held') ? error : undefined),
+  );
+}
+
+/** Adds the result to the run that was recorded at the start. */
+function finishedRun(started: JobRun, { outcome, loss, stopReason, duration }: JobEnd): FinishedRun {
   const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
   const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
   // A loss or a stop aborts the job's signal, so it says more than the error that the job throws in response.

@@ -31,19 +31,17 @@ import { isTransient, recordRetry } from '../refusals.ts';
 import { type Duration, durationMs } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { readWithTime } from './cluster-time.ts';
-import { hasExpression } from './due.ts';
 import { isRunOf } from './history.ts';
 import { JobMirror } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleRequest } from './options.ts';
-import { planNext, planRegistration, type RunPlan, type Work } from './plan.ts';
+import { idOf, planNext, planRegistration, type RunPlan, type Work } from './plan.ts';
 import { type Position, PositionTracker } from './position.ts';
 import { clockPrecisionMs, RecordStore } from './record.ts';
 import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
 import { ScheduleReporter } from './schedule-reporter.ts';
-import { OwnRuns, standingOf } from './standing.ts';
 import { type OnceParts, Starter } from './start.ts';
-import { Turn } from './turns.ts';
+import { TurnTaker } from './turn-taker.ts';
 
 export interface ScheduleParts extends OnceParts {
   readonly watchPool: WatchStreamPool;
@@ -60,8 +58,6 @@ export interface CloseOptions {
 
 /** The delay before the next step after an error that only an operator can remedy, such as a missing permission. */
 const stuckMs = 60_000;
-/** A job whose position lies further in the future was timed by a wrong clock. position.ts uses the same bound. */
-const aheadMsMax = overdueMs;
 
 /** `outdated`: the plan has ceased to hold before the work began. `lostRace`: another instance was quicker to write. */
 type WorkResult = 'done' | 'outdated' | 'lostRace';
@@ -80,14 +76,13 @@ export class Schedule implements AsyncDisposable {
   readonly #mirror: JobMirror;
   /** Remembers how far the job has got, in case its keys are deleted or restored from a backup. */
   readonly #positions: PositionTracker;
-  readonly #ownRuns = new OwnRuns();
-  /** Resolves when `#loop` has ended. */
-  #done: Promise<void> | undefined;
+  readonly #turns: TurnTaker;
+  #loopEnded: Promise<void> | undefined;
   /** The cluster's time minus this machine's. */
   #offsetMs = 0;
-  /** The work for which this instance is waiting for its turn. */
-  #waiting: { readonly id: string; readonly turn: Turn } | undefined;
-  /** The consecutive steps that have failed, or lost a race. The delay before the next step grows with it. */
+  /** The fencing token of the last run that this instance has made. */
+  #lastRunToken: bigint | undefined;
+  /** The consecutive steps that have failed, or lost a race. */
   #setbacks = 0;
 
   private constructor(parts: ScheduleParts, request: ScheduleRequest, job: Job<unknown>) {
@@ -97,6 +92,7 @@ export class Schedule implements AsyncDisposable {
     this.#store = new RecordStore(parts.context, request.name);
     this.#starter = new Starter(parts, request, this.#store);
     this.#positions = new PositionTracker(request.cron, this.#starter);
+    this.#turns = new TurnTaker(parts);
     this.#reporter = new ScheduleReporter(request);
     this.#mirror = new JobMirror(parts.watchPool, request.name, this.#stop.signal);
   }
@@ -109,7 +105,7 @@ export class Schedule implements AsyncDisposable {
     await Wait.run(context, waitToOpen(context, request), register).catch((error) => {
       throw schedule.#store.explain(request.subject, error);
     });
-    schedule.#done = schedule.#loop();
+    schedule.#loopEnded = schedule.#loop();
     return schedule;
   }
 
@@ -132,28 +128,25 @@ export class Schedule implements AsyncDisposable {
     if (graceMs !== undefined) {
       const reason = new LeaseError('closed', stoppedText);
       const timer = context.clock.after(graceMs, () => this.#stopRun.abort(reason));
-      void this.#done?.then(() => timer.cancel());
+      void this.#loopEnded?.then(() => timer.cancel());
     }
-    if (!isInOwnRun(context, this.#request.name)) await this.#done;
+    if (!isInOwnRun(context, this.#request.name)) await this.#loopEnded;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Makes sure that the cluster has the schedule. */
+  /** Makes sure that the cluster has the schedule. It tries again if another instance was quicker to write. */
   async #register(signal: AbortSignal): Promise<void> {
     for (;;) {
       const position = await this.#read(signal);
       const value = planRegistration(position, this.#request);
       if (value === undefined) return;
-      const { state, cron } = position;
-      if (await this.#store.writeSchedule(value, state, { signal })) {
-        const isNewExpression = !hasExpression(state.scheduled, cron);
-        if (isNewExpression) this.#positions.markStored();
-        // The first turn belongs to the instance that made the last run, which this one may have replaced in a deploy.
-        // An instance that runs alone would then wait for others in vain.
-        this.#ownRuns.inheritFirstTurn(state.record);
+      if (await this.#store.writeSchedule(value, position.state, { signal })) {
+        this.#positions.onStored(value);
+        this.#turns.onRegistered(position.state.record);
+        // The copy lacks this write.
         return this.#mirror.invalidate();
       }
     }
@@ -175,10 +168,15 @@ export class Schedule implements AsyncDisposable {
       } catch (thrown) {
         if (signal.aborted) break;
         const error = this.#store.explain(this.#request.subject, thrown as Error);
-        if (isTransient(error)) recordRetry(context, this.#request.subject, error);
-        else if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
-        isStuck ||= !isTransient(error);
-        await this.#mirror.untilChange(isTransient(error) ? pollDelayMs(context.clock, this.#setbacks++) : stuckMs);
+        if (isTransient(error)) {
+          recordRetry(context, this.#request.subject, error);
+          await this.#backOff();
+        } else {
+          if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
+          isStuck = true;
+          await this.#mirror.untilChange(stuckMs);
+        }
+        // A write that has failed may have been applied.
         this.#mirror.invalidate();
       }
     }
@@ -191,35 +189,26 @@ export class Schedule implements AsyncDisposable {
     const plan = planNext(position, this.#request);
     if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position);
     if (plan.type === 'idle') {
-      [this.#waiting, this.#setbacks] = [undefined, 0];
+      this.#turns.onIdle();
+      this.#setbacks = 0;
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
     const result = await this.#workInTurn(plan, position);
+    if (result === 'done') this.#setbacks = 0;
     // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
-    if (result === 'lostRace') await this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
+    if (result === 'lostRace') await this.#backOff();
+  }
+
+  #backOff(): Promise<void> {
+    return this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
   }
 
   /** Waits for this instance's turn and does the work, unless the keys change or the plan expires first. */
   async #workInTurn(plan: Work, position: Position): Promise<WorkResult> {
-    const turn = this.#turnFor(plan, position);
     const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
-    using taken = await this.#mirror.whileUnchanged(validMs, (signal) => turn.take(signal));
-    if (taken === undefined) return 'outdated';
-    return await this.#work(idOf(plan));
-  }
-
-  /** Any change of the keys begins a new step. The wait for the same work then continues, instead of starting again. */
-  #turnFor(plan: Work, position: Position): Turn {
-    const id = idOf(plan);
-    if (this.#waiting?.id !== id) {
-      const { context, load, locks } = this.#parts;
-      // The turn depends on the `load` of all of this client's jobs, and on the instance's `standing` with this job:
-      // whether it made the last run, and whether the job has failed in this process or on its host.
-      const thisProcess = locks.identify({});
-      const standing = standingOf(plan, position, this.#ownRuns, thisProcess);
-      this.#waiting = { id, turn: new Turn(context.clock, load, standing) };
-    }
-    return this.#waiting.turn;
+    // Until the work has ended, it counts toward the client's load, which delays the turns of its other schedules.
+    using loadShare = await this.#mirror.whileUnchanged(validMs, (signal) => this.#turns.take(plan, position, signal));
+    return loadShare === undefined ? 'outdated' : await this.#work(idOf(plan));
   }
 
   /** Reads the keys, and does the work with this `id` if the job still needs it. */
@@ -234,35 +223,27 @@ export class Schedule implements AsyncDisposable {
         ? await this.#run(plan, position)
         : await this.#store.writeSchedule(plan.value, position.state, { signal });
     if (isDone) {
-      this.#setbacks = 0;
+      // The copy may lack this write, and the next step would then plan the same work.
       this.#mirror.invalidate();
     }
     return isDone ? 'done' : 'lostRace';
   }
 
   /**
-   * Returns the position according to the copy of the keys, or undefined if the keys must be read. If the job seems to
-   * have run a time that is well in the future, some clock is wrong. Only a read compares the clocks, so the result is
-   * then undefined too.
+   * Returns undefined if the keys must be read. That includes a job that seems to have run a time well in the future:
+   * some clock is then wrong, and only a read compares the clocks.
    */
   #positionFromCopy(): Position | undefined {
     const observation = this.#mirror.observe();
     const position = observation && this.#positions.advance(observation, 'copy');
-    return position && position.afterMs <= position.nowMs + aheadMsMax ? position : undefined;
+    return position && position.afterMs <= position.nowMs + overdueMs ? position : undefined;
   }
 
-  /** Reads the keys and the cluster's time. */
   async #read(signal: AbortSignal): Promise<Position> {
     const { context } = this.#parts;
     const { subject } = this.#request;
+    const read = { context, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
     const observation = await this.#mirror.refresh(async () => {
-      const read = {
-        context,
-        store: this.#store,
-        subject,
-        lastOffsetMs: this.#offsetMs,
-        agreementMs: clockPrecisionMs,
-      };
       const { state, offsetMs } = await readWithTime(read, { signal });
       this.#offsetMs = offsetMs;
       return { state, nowMs: context.clock.wallMs() + offsetMs };
@@ -270,21 +251,19 @@ export class Schedule implements AsyncDisposable {
     return this.#positions.advance(observation, 'read');
   }
 
-  /** Starts and runs the job, and notes the result for later turns. Resolves to false if it could not start. */
+  /** Resolves to false if the job could not start. */
   async #run({ occurrence, attempt, value }: RunPlan, { state, cron }: Position): Promise<boolean> {
     const timing = { type: 'cron', cron } as const;
     const request = { state, occurrence, attempt, timing, scheduleValue: value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
     if (started === undefined) return false;
-    const { context, load } = this.#parts;
-    const run = new StartedRun(context, this.#request, this.#store, started);
+    this.#lastRunToken = started.held.token;
+    const run = new StartedRun(this.#parts.context, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
     if (outcome.status === 'fulfilled') {
-      load.failed = undefined;
-      this.#ownRuns.onSucceeded(started.held.token);
+      this.#turns.onSucceeded(started.held.token);
     } else {
-      load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: context.clock.monotonicMs() };
-      this.#ownRuns.onFailed(started.held.token, occurrence);
+      this.#turns.onFailed(occurrence);
       this.#reporter.report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
     }
     return true;
@@ -300,13 +279,8 @@ export class Schedule implements AsyncDisposable {
     // A process that has lost its lock but is alive reports that itself, and records the run's duration if it can.
     // So only a lost run without a duration counts as a crash.
     const hasCrashed = last?.result === 'lost' && last.duration === undefined;
-    const isLost = hasCrashed && !this.#ownRuns.isLast(last);
+    const isLost = hasCrashed && last.token !== this.#lastRunToken;
     if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
     else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
   }
-}
-
-/** Identifies a piece of work across reads. Consecutive stores count as one, so they need only one turn. */
-function idOf(plan: Work): string {
-  return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
 }

@@ -11,6 +11,9 @@
  * new view if that check finds a difference.
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
+import { withAnySignal } from '../abort.ts';
+import { ChangeFlag } from '../change-flag.ts';
+import { sleep } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
@@ -24,7 +27,6 @@ import { retryOutages } from '../retry-outages.ts';
 import { wireRange } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
-import { ChangeFlag } from './change-flag.ts';
 import type { Health } from './health.ts';
 import { instanceId, instanceKey, instancePrefix } from './layout.ts';
 import { findUnanswered, type InstanceKey, type Newcomers } from './newcomers.ts';
@@ -66,13 +68,13 @@ export class Membership {
   readonly #decoded = new WeakMap<KeyValue, InstanceKey>();
   /** The mod revision of the oldest instance's key when the plan was last taken from it. */
   #planRevision = 0n;
-  /** This instance's key as it was before the last write. */
-  #overwritten: InstanceKey | undefined;
+  /** The mod revision that this instance's key had before the last write. */
+  #writtenOverRevision = 0n;
   /**
-   * The state to store in the key. If it followed `health` at once, every failure would cause a write. So it is updated
-   * only at each check, and when the instance stops being new.
+   * The sample of `health` that the key is to show. If the key followed `health` at once, every failure would cause a
+   * write. So it is sampled only at each check, and when the instance stops being new.
    */
-  #state: InstanceState;
+  #sampledState: InstanceState;
 
   /** The instance's key must have been put under the session. */
   constructor(instance: InstanceParts, session: Session, signal: AbortSignal, onShare: ShareListener) {
@@ -80,54 +82,51 @@ export class Membership {
     this.#session = session;
     this.#signal = signal;
     this.#onShare = onShare;
-    this.#state = instance.health.state();
+    this.#sampledState = instance.health.state();
   }
 
   /** Reports the instance's share in each plan. Rejects when the signal aborts, or the instance cannot take part. */
   async follow(): Promise<never> {
-    const { watchPool, request } = this.#instance;
+    const { watchPool, request, health } = this.#instance;
     const signal = this.#signal;
     for (;;) {
       const view = await this.#retry(() =>
         View.open<Uint8Array>(watchPool, { prefix: instancePrefix(request) }, undefined, { signal }),
       );
+      const changed = new ChangeFlag();
+      void changed.follow(view.changes());
       try {
-        await this.#followUntilStale(view);
+        do {
+          await this.#followUntilCheck(view, changed);
+          this.#sampledState = health.state();
+        } while (await this.#retry(() => this.#isCurrent(view)));
       } finally {
         view.close();
       }
     }
   }
 
-  /** Acts on the view after each change, and at each deadline. Returns if a check finds the view stale. */
-  async #followUntilStale(view: View): Promise<void> {
+  /** Acts on the view at each change, when the shares are due to be balanced, and when the instance stops being new. */
+  async #followUntilCheck(view: View, changed: ChangeFlag): Promise<void> {
     const { context, health } = this.#instance;
     const { clock } = context;
-    const changes = new ChangeFlag(view);
-    let checkAtMs = clock.monotonicMs() + checkIntervalMs;
-    for (;;) {
+    const checkAtMs = clock.monotonicMs() + checkIntervalMs;
+    do {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
-      changes.reset();
+      changed.reset();
       const group = this.#groupIn(view);
-      if (group.oldest.modRevision !== this.#planRevision) this.#adoptPlan(group);
-      health.observe(group.keys.filter((key) => key !== group.own));
-      const nextPlan = this.#prepareNextPlan(group);
+      this.#adoptNewPlan(group);
+      const nextPlan = this.#observe(group);
       await this.#updateOwnKey(group, nextPlan);
 
-      const newUntilMs = this.#state.isNew ? health.newUntilMs : Number.POSITIVE_INFINITY;
-      await changes.wait(clock, Math.min(nextPlan.dueMs, newUntilMs, checkAtMs), this.#signal);
-
-      const nowMs = clock.monotonicMs();
-      if (nowMs >= Math.min(newUntilMs, checkAtMs)) this.#state = health.state();
-      if (nowMs >= checkAtMs) {
-        if (!(await this.#retry(() => this.#isCurrent(view)))) return;
-        checkAtMs = clock.monotonicMs() + checkIntervalMs;
-      }
-    }
+      const newUntilMs = this.#sampledState.isNew ? health.newUntilMs : Number.POSITIVE_INFINITY;
+      const delayMs = Math.ceil(Math.min(nextPlan.dueMs, newUntilMs, checkAtMs) - clock.monotonicMs());
+      await withAnySignal([this.#signal, changed.signal], (either) => sleep(clock, delayMs, either));
+      if (clock.monotonicMs() >= newUntilMs) this.#sampledState = health.state();
+    } while (clock.monotonicMs() < checkAtMs);
   }
 
-  /** Throws `lease_lost` if the view lacks this instance's key. */
   #groupIn(view: View): Group {
     const keys = view.entries().map((kv) => this.#decoded.getOrInsertComputed(kv, () => this.#decode(kv)));
     keys.sort((a, b) => Number(a.createRevision - b.createRevision));
@@ -146,7 +145,8 @@ export class Membership {
   }
 
   /** An instance that has just become the oldest has no plan in its key yet. The last plan then stays in force. */
-  #adoptPlan({ keys, oldest, own }: Group): void {
+  #adoptNewPlan({ keys, oldest, own }: Group): void {
+    if (oldest.modRevision === this.#planRevision) return;
     const instance = this.#instance;
     this.#planRevision = oldest.modRevision;
     instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
@@ -154,27 +154,27 @@ export class Membership {
   }
 
   /**
-   * `newcomers` and `planner` remember when each instance came or left. So every instance prepares the next plan, to be
-   * ready to take over, although only the oldest derives it.
+   * `health` must know which partitions fail in others too, since those say nothing about this instance. `newcomers`
+   * and `planner` must know when each instance came or left, also in an instance that is not yet the oldest.
    */
-  #prepareNextPlan({ keys }: Group): NextPlan {
-    const { context, newcomers, planner, plan } = this.#instance;
+  #observe({ keys, own }: Group): NextPlan {
+    const { context, health, newcomers, planner, plan } = this.#instance;
+    health.observe(keys.filter((key) => key !== own));
     const nowMs = context.clock.monotonicMs();
-    return planner.next(plan, newcomers.selectCandidates(keys, plan, nowMs), nowMs);
+    return planner.observe(plan, newcomers.selectCandidates(keys, plan, nowMs), nowMs);
   }
 
   /** Writes the instance's state to its key, with the plan if it is the oldest, unless the key has them already. */
   async #updateOwnKey({ keys, oldest, own }: Group, nextPlan: NextPlan): Promise<void> {
     // Until the view shows the last write, another would compare the same old revision, and fail.
-    const showsLastWrite = own.modRevision !== this.#overwritten?.modRevision;
-    if (!showsLastWrite) return;
-    const value = encodeInstance(this.#state, own === oldest ? nextPlan.derive() : undefined);
+    if (own.modRevision === this.#writtenOverRevision) return;
+    const value = encodeInstance(this.#sampledState, own === oldest ? nextPlan.derive() : undefined);
     // An instance that joins may be the restart of one that has crashed, and whose key remains. So the few that joined
     // just before it show that they are alive, by writing their keys even unchanged (newcomers.ts).
     const mustAnswer = findUnanswered(keys).includes(own);
     if (!mustAnswer && Buffer.compare(value, own.bytes) === 0) return;
     await this.#write(value, own);
-    this.#overwritten = own;
+    this.#writtenOverRevision = own.modRevision;
   }
 
   /** Has no effect if the key has changed since it was seen. In both cases, the view reports a change. */

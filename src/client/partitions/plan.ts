@@ -39,7 +39,7 @@ export class Planner {
    * The candidates are listed oldest first. Every instance calls this after each change, so that the delay does not
    * start again when another one takes over the planning.
    */
-  next(last: Plan, candidates: readonly Candidate[], nowMs: number): NextPlan {
+  observe(last: Plan, candidates: readonly Candidate[], nowMs: number): NextPlan {
     const present = new Set(candidates.map(({ id }) => id));
     const sinceMs = (id: string): number => this.#mismatchedSinceMs.get(id) ?? nowMs;
     const departed = [...last.keys()].filter((id) => !present.has(id)).sort((a, b) => sinceMs(a) - sinceMs(b));

@@ -31,7 +31,7 @@ test('V19: after any joins and departures, shares differ by at most one, with th
         instances.push(`i${serial++}`);
       }
       const candidates = instances.map((id) => ({ ...healthy, id }));
-      const plan = planner.next(last, candidates, step).derive();
+      const plan = planner.observe(last, candidates, step).derive();
       const shares = instances.map((id) => plan.get(id) ?? []);
       const sizes = shares.map(({ length }) => length);
       const moved = instances.flatMap((id, index) => shares[index].filter((each) => !last.get(id)?.includes(each)));
@@ -39,7 +39,7 @@ test('V19: after any joins and departures, shares differ by at most one, with th
       expect(shares.flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
       expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
       expect(moved.length).toBe(fewestMoves(sizesBefore, count));
-      expect(planner.next(plan, candidates, step).derive()).toEqual(plan);
+      expect(planner.observe(plan, candidates, step).derive()).toEqual(plan);
       last = decodePlan(encodeInstance(healthy, plan), count);
     }
   }
@@ -52,7 +52,7 @@ test('V20: with any failures, each partition has one place, not where it failed 
     const planner = new Planner(count, 0);
     const ids = [...'abcde'].slice(0, random.between(2, 5));
     const candidates = ids.map((id) => ({ id, isAvoided: false, failures: new Map<number, number>() }));
-    let plan = planner.next(new Map(), candidates, 0).derive();
+    let plan = planner.observe(new Map(), candidates, 0).derive();
     const failedLast = new Map<number, string>();
     for (let times = 3; times < 3 + 2 * count; times++) {
       const [candidate, partition] = [random.pick(candidates), random.between(0, count - 1)];
@@ -60,10 +60,10 @@ test('V20: with any failures, each partition has one place, not where it failed 
       candidate.failures.set(partition, times);
       failedLast.set(partition, candidate.id);
     }
-    plan = planner.next(plan, candidates, 0).derive();
+    plan = planner.observe(plan, candidates, 0).derive();
     expect([...plan.values()].flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
     for (const [partition, id] of failedLast) expect(plan.get(id) ?? []).not.toContain(partition);
-    expect(planner.next(plan, candidates, 0).derive()).toEqual(plan);
+    expect(planner.observe(plan, candidates, 0).derive()).toEqual(plan);
   }
 });
 

@@ -11,7 +11,7 @@ const turns = 'src/client/once/turns.ts';
 const requestedRun = 'src/client/once/requested-run.ts';
 const occurrences = 'src/client/once/occurrences.ts';
 const schedule = 'src/client/once/schedule.ts';
-const standing = 'src/client/once/standing.ts';
+const turnTaker = 'src/client/once/turn-taker.ts';
 const cron = 'src/client/once/cron.ts';
 const due = 'src/client/once/due.ts';
 const clusterTime = 'src/client/once/cluster-time.ts';
@@ -191,8 +191,8 @@ export const onceMutants: readonly Mutant[] = [
     'J32',
     'a new process on the host of a crash keeps its turn',
     ['V21'],
-    edit(standing, 'hasFailedOnHost ? ', 'false ? '),
-    edit(standing, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
+    edit(turnTaker, 'hasFailedOnHost ? ', 'false ? '),
+    edit(turnTaker, "(run.pid === pid || run.result === 'lost')", "run.pid === pid && run.result !== 'lost'"),
   ),
   operationMutant(
     'J33',
