@@ -115,7 +115,7 @@ test('a process that a slow scan finds at the deadline is not reported as unkill
   const { times, run } = supervise({ scan });
   run(8_999);
   scan.mockReturnValue([]).mockImplementationOnce(() => {
-    vi.setSystemTime(11_000);
+    vi.advanceTimersByTime(2_000);
     return [{ pid: 8, isDaemon: false }];
   });
   run(5_000);
