@@ -2,6 +2,7 @@
  * A *generation* is a write-ahead log (`wal/`) with Raft's entries and hard state, and a backend (`backend/`) with the
  * applied state as of some log index. It is the directory `gen-<n>`, and IDENTITY names the current one.
  */
+import type { Index } from '../core/raft/entry.ts';
 import type { DiskBackend } from './backend/backend.ts';
 import type { FsWal } from './wal/fs-wal.ts';
 import type { LogSuffix } from './wal/log-suffix.ts';
@@ -29,13 +30,16 @@ export class Generation implements GenerationFiles {
   condition: Condition = { type: 'intact' };
   /** The backend has failed a write and takes no more, so the log is the only record of later changes. */
   isBackendAbandoned = false;
-  /** Repeats a WAL write that has failed here. The repair calls it once the next generation is current. */
-  retryLogWrite: (() => void) | undefined;
 
   constructor({ wal, suffix, backend }: GenerationFiles) {
     this.wal = wal;
     this.suffix = suffix;
     this.backend = backend;
+  }
+
+  /** The applied index of the last batch that was passed to the backend. */
+  get lastBatchIndex(): Index {
+    return this.suffix.base;
   }
 
   /** Describes why this generation must be replaced, unless it is intact. */

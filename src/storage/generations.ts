@@ -8,12 +8,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert } from '../base/assert.ts';
 import type { Membership } from '../core/raft/confchange/membership.ts';
-import type { Index, WriteGroup } from '../core/raft/entry.ts';
+import type { WriteGroup } from '../core/raft/entry.ts';
 import type { SnapshotHeader } from '../core/raft/message.ts';
 import type { StateSnapshot } from '../core/state/snapshot.ts';
 import type { StateMachine } from '../core/state/state-machine.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
-import { pauseWhenAligned } from './aligned-snapshot.ts';
+import { whenAligned } from './aligned-snapshot.ts';
 import type { DiskBackend } from './backend/backend.ts';
 import type { BackendQuarantine } from './backend/quarantine.ts';
 import type { Damage } from './damage.ts';
@@ -27,6 +27,7 @@ import { copyLog, createWal, type GenerationOptions, syncDirectories, withFormat
 import { scrubBackend } from './scrub/backend.ts';
 import { ScrubReader } from './scrub/reader.ts';
 import { SnapshotStage } from './snapshot/stage.ts';
+import type { FsWal } from './wal/fs-wal.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
 import { WriteGate } from './write-gate.ts';
 
@@ -124,75 +125,70 @@ export class Generations {
   }
 
   /**
-   * Replaces a damaged generation by a snapshot of the state and a copy of the log after it. After a rejection, the old
-   * generation is still in use. The caller must reserve `stage`, because a snapshot would use the same directory.
+   * Replaces a damaged generation by a snapshot of the state and a copy of the log after it, and calls `onSwitched`.
+   * After a rejection, the old generation is still in use. The caller must reserve `this.stage`, because `repairStage`
+   * uses the same directory.
    */
-  async repair({ machine, writeToStage, throwIfCancelled }: RepairSource): Promise<void> {
-    const stage = this.#newStage();
-    const lastBatchIndex = (): Index => this.#current.suffix.base;
-    try {
-      // 1. Write the new backend, and read it back from disk to verify it.
-      const snapshot = await pauseWhenAligned(this.backendWrites, lastBatchIndex, machine, throwIfCancelled);
-      const header = await writeToStage(snapshot, stage);
-      assert(header.meta.index === lastBatchIndex(), 'S10: the new log must begin where the new backend ends');
-      await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => throwIfCancelled()));
-      await this.backendWrites.whenFinished();
-      await this.#copyLogAndSwitch(header, stage, throwIfCancelled);
-    } finally {
-      this.backendWrites.open();
-      await stage.discard();
-    }
-  }
-
-  async #copyLogAndSwitch(header: SnapshotHeader, stage: SnapshotStage, throwIfCancelled: () => void): Promise<void> {
+  async repair({ machine, writeToStage, throwIfCancelled }: RepairSource, onSwitched: () => void): Promise<void> {
     const old = this.#current;
     const { suffix } = old;
-    const base = { index: header.meta.index, term: header.meta.term };
-    // 2. Copy the log to a new WAL, while the old WAL still takes writes.
-    suffix.beginCopy();
-    const wal = await createWal(this.#options, this.#nextIdentity(), base, suffix.nextGroup());
+    const repairStage = this.#newStage();
+    let wal: FsWal | undefined;
     try {
+      // 1. Pause the backend's writes, and take a snapshot that the next batch can continue.
+      const snapshot = await whenAligned(machine, old, this.backendWrites, throwIfCancelled, () => {
+        this.backendWrites.close();
+        return machine.snapshot();
+      });
+
+      // 2. Write the new backend, and read it back from disk to verify it. The last batch may finish meanwhile.
+      const { index, term } = (await writeToStage(snapshot, repairStage)).meta;
+      assert(index === old.lastBatchIndex, 'S10: the new log must begin where the new backend ends');
+      const { staged } = repairStage;
+      await scrubBackend(staged.backend, this.#nextIdentity(), new ScrubReader(async () => throwIfCancelled()));
+      await this.backendWrites.whenFinished();
+
+      // 3. Copy the log while the old WAL still takes writes. Then pause those too, and copy what they have added.
+      suffix.beginCopy();
+      wal = await createWal(this.#options, this.#nextIdentity(), { index, term }, suffix.nextGroup());
       await syncDirectories(this.#options, this.#nextIdentity());
       await copyLog(suffix, wal);
-      // 3. Pause those writes, copy what they have added meanwhile, and commit.
       this.logWrites.close();
       await this.logWrites.whenFinished();
       await copyLog(suffix, wal);
+
+      // 4. Commit. The copied entries come from the old WAL, so IDENTITY records their data format already.
       throwIfCancelled();
-      const { backend } = stage.staged;
-      // The copied entries come from the old WAL, so IDENTITY records their data format already.
-      const identity = withFormatFor(this.#nextIdentity(), stage.staged, []);
-      await this.#commitRepair(identity, stage, header);
-      const removeOld = this.#switchTo(identity, { wal, suffix, backend });
+      const identity = withFormatFor(this.#nextIdentity(), staged, []);
+      await this.#commitRepair(identity, repairStage);
+      const removeOld = this.#switchTo(identity, { wal, suffix, backend: staged.backend });
       this.#removals = Promise.allSettled([this.#removals, this.#waitForReaders(old.backend).then(removeOld)]);
+      onSwitched();
     } catch (error) {
-      await wal.close();
+      await wal?.close();
       throw error;
     } finally {
       this.logWrites.open();
+      this.backendWrites.open();
+      await repairStage.discard();
     }
-    // 4. Repeat the WAL write that failed, if one did.
-    this.#identityWriter.forgetFailure();
-    old.retryLogWrite?.();
   }
 
   /**
    * After an error at or after the rename, IDENTITY may name either generation, so neither may be written or removed.
-   * Before the rename, the new backend is therefore taken from the stage, whose `discard` would remove it. From then on
-   * the commit is retried until it succeeds, or another process takes over.
+   * From then on the commit is retried until it succeeds, or another process takes over.
    */
-  async #commitRepair(identity: Identity, stage: SnapshotStage, header: SnapshotHeader): Promise<void> {
-    let isInDoubt = false;
+  async #commitRepair(identity: Identity, stage: SnapshotStage): Promise<void> {
+    let mayBeCommitted = false;
     const beforeRename = (): void => {
-      if (isInDoubt) return;
-      isInDoubt = true;
-      stage.takeStaged(header);
+      mayBeCommitted = true;
+      stage.keep();
     };
     for (;;) {
       try {
         return await this.#identityWriter.commit(identity, beforeRename);
       } catch (error) {
-        if (!isInDoubt || this.#options.ownership.detectTakeover()) throw error;
+        if (!mayBeCommitted || this.#options.ownership.detectTakeover()) throw error;
         this.#options.notice(`cannot commit the repair (${String(error)}); writes wait while it is retried`, true);
         await sleep(commitRetryMs);
       }

@@ -46,7 +46,7 @@ export class IdentityWriter {
   /** Replaces a damaged file. */
   rewrite(): Promise<void> {
     return this.#writes.run(() => {
-      this.forgetFailure();
+      this.#raiseFailure = undefined;
       return writeIdentity(this.#path, this.#identity, this.#options);
     });
   }
@@ -61,9 +61,6 @@ export class IdentityWriter {
 
   switchTo(committed: Identity): void {
     this.#identity = committed;
-  }
-
-  forgetFailure(): void {
     this.#raiseFailure = undefined;
   }
 

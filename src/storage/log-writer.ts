@@ -24,6 +24,7 @@ export class LogWriter {
   readonly #ownership: Ownership;
   readonly #damage: Damage;
   #write: LogWrite | undefined;
+  #writeAwaitingRepair: LogWrite | undefined;
 
   constructor(generations: Generations, identityWriter: IdentityWriter, ownership: Ownership, damage: Damage) {
     this.#generations = generations;
@@ -70,10 +71,16 @@ export class LogWriter {
   /** If a repair follows, `done` is not called yet, so Raft waits until the write is repeated in the new WAL. */
   readonly #fail = (error: Error): void => {
     const write = this.#finish();
-    const { current } = this.#generations;
-    if (this.#damage.recordFailedWrite(error) === 'awaitRepair') current.retryLogWrite = () => this.start(write);
+    if (this.#damage.recordFailedWrite(error) === 'awaitRepair') this.#writeAwaitingRepair = write;
     else write.done(this.#ownership.rootCause(error));
   };
+
+  /** Repeats the write that failed in the replaced WAL, if one did. */
+  onRepaired(): void {
+    const write = this.#writeAwaitingRepair;
+    this.#writeAwaitingRepair = undefined;
+    if (write !== undefined) this.start(write);
+  }
 
   #finish(): LogWrite {
     const write = this.#requireWrite();

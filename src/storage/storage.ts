@@ -149,7 +149,7 @@ export class MemberStorage {
 
   /** See `Generations.repair`. */
   repairGeneration(source: RepairSource): Promise<void> {
-    return this.#generations.repair(source);
+    return this.#generations.repair(source, () => this.#logWriter.onRepaired());
   }
 
   /** Updates MEMBERS in the background from the payload of the configuration entry that was just applied. */

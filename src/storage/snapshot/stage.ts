@@ -210,6 +210,11 @@ export class SnapshotStage {
     return this.#staged;
   }
 
+  /** Prevents `discard` from removing the staged backend. */
+  keep(): void {
+    this.#staged = undefined;
+  }
+
   /** Transfers ownership of the staged backend to the installer. */
   takeStaged(header: SnapshotHeader): StagedBackend {
     const staged = this.#staged;
