@@ -3,7 +3,7 @@
  *
  * Each group names the first segment that the log still needs, and older ones are then deleted. A crash may leave some
  * of these behind. Such *leftover* segments are replayed too, because only the last group tells which they are. A
- * leftover may replace entries of a segment that is deleted already, so the list can grow at its front too.
+ * leftover may replace entries of a segment that is deleted already, so the list can begin at a lower index later.
  * Invariants: S2 (corrupt data is never used).
  */
 import { PauseCounter, valueCost } from '../../base/steps.ts';
@@ -19,7 +19,8 @@ export class ReplayedEntries {
   /** The index of `#entries[0]`. */
   #firstIndex: Index;
   #last: LogBase;
-  #lastSegmentBeforeFront: number | undefined;
+  /** The last segment that has lowered `#firstIndex`. */
+  #lastSegmentReachingBack: number | undefined;
 
   constructor(base: LogBase, retain: (entry: Entry) => Entry) {
     this.#firstIndex = base.index + 1;
@@ -32,11 +33,12 @@ export class ReplayedEntries {
   }
 
   /**
-   * The last segment that replaced entries before the front of the list, if any did. It must be a leftover, because
-   * `WalTail.dropUpTo` never lets the log begin at or before such a segment.
+   * Returns a segment from `firstSegment` on that has replaced entries before the oldest one read. Only a leftover may
+   * do so, because `WalTail.dropUpTo` never lets the log begin at or before such a segment.
    */
-  get lastSegmentBeforeFront(): number | undefined {
-    return this.#lastSegmentBeforeFront;
+  findOverwriteBeforeStart(firstSegment: number): number | undefined {
+    const segment = this.#lastSegmentReachingBack;
+    return segment !== undefined && segment >= firstSegment ? segment : undefined;
   }
 
   /** Adds a group's entries, or describes why they do not fit. */
@@ -48,7 +50,7 @@ export class ReplayedEntries {
     }
     if (first.index < this.#firstIndex) {
       this.#firstIndex = first.index;
-      this.#lastSegmentBeforeFront = group.segment;
+      this.#lastSegmentReachingBack = group.segment;
     }
     this.#entries.length = first.index - this.#firstIndex;
     for (const entry of entries) {

@@ -28,7 +28,7 @@ import {
   type WriteStep,
   writeUint53,
 } from './wal-segment.ts';
-import type { WalTail } from './wal-tail.ts';
+import { type TailState, WalTail } from './wal-tail.ts';
 
 /** One file operation of a repair. Steps run in order, each synced before the next begins. */
 export type RepairStep = WalStep | { readonly type: 'remove'; readonly segment: number };
@@ -47,11 +47,17 @@ export interface ReplayedEnd {
   readonly lastWrite: LastWrite;
   /** Header of the last segment. */
   readonly header: Buffer;
-  readonly hardState: HardState;
   /** A vote found in a torn group, to be kept. */
   readonly vote: Vote | undefined;
   /** Offset after the last non-zero byte in the last segment. */
   readonly dirtyEnd: number;
+}
+
+/** The steps of a repair, and the log's state after them. */
+interface RepairPlan {
+  readonly repairs: RepairStep[];
+  readonly tail: WalTail;
+  readonly hardState: HardState;
 }
 
 const JOURNAL_SEGMENT = 999_999_999_999;
@@ -63,17 +69,20 @@ const writeHeader = defineLayout({ segment: 8, offset: 8, length: 8 });
 export const repairJournalName = segmentName(JOURNAL_SEGMENT);
 const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
 
-/** Moves `tail` to where writing continues, and returns the steps that bring the files to that state. */
-export function planRepairs(tail: WalTail, end: ReplayedEnd): RepairStep[] {
-  const { vote, hardState, dirtyEnd } = end;
+/** Takes ownership of `replayed`. The repairs save the vote of a torn group, and may open the next segment. */
+export function planRepairs(replayed: TailState, end: ReplayedEnd): RepairPlan {
+  const { vote, dirtyEnd } = end;
+  const stored = replayed.hardState;
+  const hardState = vote === undefined ? stored : { ...vote, commit: stored.commit };
+  const tail = new WalTail(replayed);
   const { segment } = tail;
   const lastWrite = planRewrite(end.lastWrite);
   const steps: WalStep[] = [lastWrite];
   const pageOffset = tail.position % PAGE_BYTES;
   if (tail.position === SECTOR_BYTES) steps.push({ type: 'write', segment, offset: 0, bytes: end.header });
   else if (pageOffset > 0) steps.push(...tail.planRestOfPage(lastWrite.bytes.subarray(-pageOffset)));
-  if (vote !== undefined && (vote.term !== hardState.term || vote.vote !== hardState.vote)) {
-    steps.push(...tail.plan({ hardState: { ...vote, commit: hardState.commit }, entries: [] }));
+  if (hardState.term !== stored.term || hardState.vote !== stored.vote) {
+    steps.push(...tail.plan({ hardState, entries: [] }));
   }
   const writes = steps.filter((step) => step.type === 'write');
   const repairs: RepairStep[] = [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
@@ -83,7 +92,7 @@ export function planRepairs(tail: WalTail, end: ReplayedEnd): RepairStep[] {
     const bytes = Buffer.alloc(dirtyEnd - tail.position);
     repairs.push({ type: 'write', segment, offset: tail.position, bytes });
   }
-  return [...repairs, removeJournal];
+  return { repairs: [...repairs, removeJournal], tail, hardState };
 }
 
 /** Whether a log that ends at `position` has the last write's group, but lacks some of the padding after it. */

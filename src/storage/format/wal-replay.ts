@@ -1,6 +1,7 @@
 /**
  * Replays a WAL at startup, to rebuild the entries and the hard state and to find where writing continues. This file
- * checks the segment files as a whole, and `wal-chain.ts` reads their groups. The caller does all I/O.
+ * checks the segment files as a whole, and `wal-chain.ts` reads their groups. The caller does all I/O. The oldest
+ * files may be *leftovers*: segments that the log no longer needs, but that a crash has kept from being deleted.
  * Invariants: S1 (acknowledged writes survive power loss), S2 (corrupt data is never used), S6 (wrong data directories
  * are rejected), R6 (persist before sending), R13 (no participation after data loss).
  */
@@ -27,7 +28,7 @@ import {
   type WalDamage,
   type WalIdentity,
 } from './wal-segment.ts';
-import { WalTail } from './wal-tail.ts';
+import type { TailState, WalTail } from './wal-tail.ts';
 
 /** Requirements on the log; any mismatch is damage. */
 export interface WalExpectation {
@@ -64,6 +65,7 @@ export function replayWal(
   return replay.finish();
 }
 
+/** `salt` is the log's random ID, which the header of each segment must repeat. */
 type Phase =
   | { readonly type: 'start' }
   /** The last segment ended with a seal, so the next one continues the log. */
@@ -129,13 +131,13 @@ export class WalReplay {
     if (first === undefined) {
       return damageAt(segmentName(firstSegment), 0, 'the segment is missing (the log begins with it)');
     }
-    const { lastSegmentBeforeFront, last } = entries;
-    if (lastSegmentBeforeFront !== undefined && lastSegmentBeforeFront >= firstSegment) {
-      return damageAt(segmentName(lastSegmentBeforeFront), 0, 'entries overwrite what came before the log');
+    const overwriting = entries.findOverwriteBeforeStart(firstSegment);
+    if (overwriting !== undefined) {
+      return damageAt(segmentName(overwriting), 0, 'entries overwrite what came before the log');
     }
     const { lastAtLeast } = this.#expected;
-    if (lastAtLeast !== undefined && last.index < lastAtLeast) {
-      const reason = `the log ends at index ${last.index}, yet it once reached ${lastAtLeast}`;
+    if (lastAtLeast !== undefined && entries.last.index < lastAtLeast) {
+      const reason = `the log ends at index ${entries.last.index}, yet it once reached ${lastAtLeast}`;
       return damageAt(segmentName(end.segment), end.position, reason);
     }
     return this.#planWriting(groups, salt, first.base, end);
@@ -143,25 +145,24 @@ export class WalReplay {
 
   #planWriting(groups: GroupChain, salt: bigint, base: LogBase, end: LogEnd): ReplayedLog {
     const { identity, segmentBytes } = this.#expected;
-    const { entries, segments, firstSegment, hardState, next } = groups;
-    const tail = new WalTail({
+    const { entries, segments, firstSegment, next } = groups;
+    const replayed: TailState = {
       identity,
       salt,
       segmentBytes,
       segments,
       firstSegment,
-      hardState,
-      ...next,
+      hardState: groups.hardState,
+      nextGroup: next.nextGroup,
+      chain: next.chain,
       key: segmentKey(end.header),
       position: end.position,
       last: entries.last,
-    });
-    // The repairs save the vote of a torn group, and may move the tail to the next segment.
-    const repairs = planRepairs(tail, { ...end, hardState });
-    const withTornVote = end.vote === undefined ? hardState : { ...end.vote, commit: hardState.commit };
+    };
+    const { repairs, tail, hardState } = planRepairs(replayed, end);
     return {
       type: 'log',
-      loaded: { hardState: withTornVote, base, entries: entries.takeAfter(base) },
+      loaded: { hardState, base, entries: entries.takeAfter(base) },
       tail,
       droppedTornGroup: end.torn === 'group',
       repairs,
