@@ -9,8 +9,8 @@ import { write, writeSync } from 'node:fs';
 import { errorCode } from '../../platform/error-code.ts';
 
 /** When the buffer exceeds this size, the lines in it are dropped. */
-const bufferedBytesMax = 1024 * 1024;
-/** Delay before a failed write is tried again. */
+const bufferedCharsMax = 1024 * 1024;
+/** Delay before a failed write is tried again, unless a new line comes earlier. */
 const retryMs = 1_000;
 /** Delay between writes to a full pipe. */
 const fullPipeMs = 20;
@@ -27,27 +27,33 @@ type Batch =
   | { readonly type: 'lines'; readonly bytes: Buffer }
   | { readonly type: 'dropReport'; readonly bytes: Buffer; readonly droppedLines: number };
 
-interface WriteInFlight {
-  readonly sinceMs: number;
-  /** `flushSync` has not waited for this write. Later lines may be out already, so its rest cannot be written. */
-  isOvertaken: boolean;
-}
+/** The number of bytes written, or the error. */
+type WriteResult = number | Error;
+type Outcome = 'written' | 'pipeFull' | 'failed';
+
+/** The state of the asynchronous writes. Each says what starts the next one. */
+type State =
+  /** A new line. */
+  | { readonly type: 'idle' }
+  /** The write's callback. The write is *overtaken* if `flushSync` has run meanwhile. */
+  | { readonly type: 'writing'; readonly sinceMs: number; isOvertaken: boolean }
+  /** The timer. */
+  | { readonly type: 'pipeFull'; readonly retry: NodeJS.Timeout }
+  /** A new line or the timer. */
+  | { readonly type: 'failed'; readonly retry: NodeJS.Timeout };
 
 export class LogOutput {
   readonly #fd: number;
   readonly #formatReport: DropReportFormatter;
-  /** Buffered whole lines. */
+  #state: State = { type: 'idle' };
   #buffered: string[] = [];
-  #bufferedBytes = 0;
-  #inFlight: WriteInFlight | undefined;
-  /** What the last write has left of its batch, because the pipe was full. */
+  #bufferedChars = 0;
+  /** What the last write has left of its batch. */
   #rest: Batch | undefined;
   /** Dropped lines that are in no drop report yet. */
   #droppedLines = 0;
   #dropReason = stalledReason;
-  /** Whether the output ends with a part of a line. The next batch then begins with a newline. */
   #endsMidLine = false;
-  #retry: NodeJS.Timeout | undefined;
 
   constructor(fd: number, formatReport: DropReportFormatter) {
     this.#fd = fd;
@@ -56,32 +62,30 @@ export class LogOutput {
 
   /** `line` must end with a newline. */
   write(line: string): void {
-    if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#dropBuffered(stalledReason);
+    if (this.#bufferedChars + line.length > bufferedCharsMax) this.#dropBuffered(stalledReason);
     this.#buffered.push(line);
-    this.#bufferedBytes += line.length;
-    // While the pipe is full, only the retry timer tries again.
-    if (this.#rest === undefined) this.#send();
+    this.#bufferedChars += line.length;
+    if (this.#state.type === 'idle' || this.#state.type === 'failed') this.#send();
   }
 
   #send(): void {
-    if (this.#inFlight !== undefined) return;
+    if (this.#state.type === 'failed') clearTimeout(this.#state.retry);
     const batch = this.#takeBatch();
-    if (batch === undefined) return;
-    clearTimeout(this.#retry);
-    const inFlight = { sinceMs: performance.now(), isOvertaken: false };
-    this.#inFlight = inFlight;
+    if (batch === undefined) {
+      this.#state = { type: 'idle' };
+      return;
+    }
+    const writing: State = { type: 'writing', sinceMs: performance.now(), isOvertaken: false };
+    this.#state = writing;
     write(this.#fd, batch.bytes, 0, batch.bytes.length, null, (error, byteCount) => {
-      this.#inFlight = undefined;
-      if (inFlight.isOvertaken) {
-        this.#dropRest(batch, error === null ? byteCount : 0);
-        this.#send();
-      } else if (error === null) {
-        this.#onWritten(batch, byteCount);
-        this.#send();
-      } else {
-        this.#onError(batch, error);
-        this.#retry = setTimeout(() => this.#send(), isPipeFull(error) ? fullPipeMs : retryMs).unref();
+      if (writing.isOvertaken) {
+        this.#dropRest(batch, error ?? byteCount);
+        return this.#send();
       }
+      const outcome = this.#onResult(batch, error ?? byteCount);
+      if (outcome === 'written') return this.#send();
+      const retry = setTimeout(() => this.#send(), outcome === 'pipeFull' ? fullPipeMs : retryMs).unref();
+      this.#state = { type: outcome, retry };
     });
   }
 
@@ -91,64 +95,51 @@ export class LogOutput {
    */
   flushSync(): void {
     const endMs = performance.now() + flushMsMax;
-    const inFlight = this.#inFlight;
-    if (inFlight !== undefined) {
-      if (performance.now() - inFlight.sinceMs > hangingMs) return;
+    if (this.#state.type === 'writing') {
+      if (performance.now() - this.#state.sinceMs > hangingMs) return;
       // Its callback cannot run while this blocks. A brief wait lets the write itself finish, to keep the order.
       sleepSync(10);
-      inFlight.isOvertaken = true;
+      this.#state.isOvertaken = true;
     }
     for (let batch = this.#takeBatch(); batch !== undefined; batch = this.#takeBatch()) {
-      try {
-        this.#onWritten(batch, writeSync(this.#fd, batch.bytes));
-      } catch (error) {
-        this.#onError(batch, error);
-        if (!isPipeFull(error) || performance.now() >= endMs) return;
-        sleepSync(5);
-      }
+      const outcome = this.#onResult(batch, tryWriteSync(this.#fd, batch.bytes));
+      if (outcome === 'written') continue;
+      if (outcome === 'failed' || performance.now() >= endMs) return;
+      sleepSync(5);
     }
   }
 
-  /** Removes and returns what is to be written next. */
   #takeBatch(): Batch | undefined {
-    const rest = this.#rest;
-    if (rest !== undefined) {
-      this.#rest = undefined;
-      return rest;
-    }
-    const droppedLines = this.#droppedLines;
+    const [rest, droppedLines] = [this.#rest, this.#droppedLines];
+    this.#rest = undefined;
+    if (rest !== undefined) return rest;
+    // If the rest of the last line is lost, that line is ended before another begins.
+    const encode = (text: string): Buffer => Buffer.from(this.#endsMidLine ? `\n${text}` : text);
     if (droppedLines > 0) {
       this.#droppedLines = 0;
-      return {
-        type: 'dropReport',
-        bytes: this.#encode(this.#formatReport(droppedLines, this.#dropReason)),
-        droppedLines,
-      };
+      return { type: 'dropReport', bytes: encode(this.#formatReport(droppedLines, this.#dropReason)), droppedLines };
     }
-    if (this.#buffered.length === 0) return undefined;
-    return { type: 'lines', bytes: this.#encode(this.#takeBuffered().join('')) };
+    return this.#buffered.length > 0 ? { type: 'lines', bytes: encode(this.#takeBuffered().join('')) } : undefined;
   }
 
-  #encode(text: string): Buffer {
-    return Buffer.from(this.#endsMidLine ? `\n${text}` : text);
-  }
-
-  #onWritten(batch: Batch, byteCount: number): void {
-    if (byteCount > 0) this.#endsMidLine = batch.bytes[byteCount - 1] !== newline;
-    this.#rest = restOf(batch, byteCount);
-  }
-
-  #onError(batch: Batch, error: unknown): void {
-    if (isPipeFull(error)) {
+  #onResult(batch: Batch, result: WriteResult): Outcome {
+    if (typeof result === 'number') {
+      if (result > 0) this.#endsMidLine = batch.bytes[result - 1] !== newline;
+      this.#rest = restOf(batch, result);
+      return 'written';
+    }
+    if (isPipeFull(result)) {
       this.#rest = batch;
-      return;
+      return 'pipeFull';
     }
     this.#droppedLines += countLines(batch);
-    this.#dropBuffered(errorCode(error));
+    this.#dropBuffered(errorCode(result));
+    return 'failed';
   }
 
-  /** Drops what an overtaken write has left of its batch. */
-  #dropRest(batch: Batch, byteCount: number): void {
+  /** Later lines may be out already, so what an overtaken write has left of its batch cannot be written. */
+  #dropRest(batch: Batch, result: WriteResult): void {
+    const byteCount = typeof result === 'number' ? result : 0;
     const rest = restOf(batch, byteCount);
     if (rest === undefined) return;
     this.#droppedLines += countLines(rest);
@@ -163,7 +154,7 @@ export class LogOutput {
   #takeBuffered(): string[] {
     const lines = this.#buffered;
     this.#buffered = [];
-    this.#bufferedBytes = 0;
+    this.#bufferedChars = 0;
     return lines;
   }
 }
@@ -172,10 +163,18 @@ function restOf(batch: Batch, writtenBytes: number): Batch | undefined {
   return writtenBytes < batch.bytes.length ? { ...batch, bytes: batch.bytes.subarray(writtenBytes) } : undefined;
 }
 
-/** The lines that are lost with a batch. A leading newline only terminates an earlier partial line. */
+/** The lines that are lost with a batch. A newline at its start ends a line whose text is written already. */
 function countLines(batch: Batch): number {
   if (batch.type === 'dropReport') return batch.droppedLines;
   return batch.bytes.subarray(1).filter((byte) => byte === newline).length;
+}
+
+function tryWriteSync(fd: number, bytes: Buffer): WriteResult {
+  try {
+    return writeSync(fd, bytes);
+  } catch (error) {
+    return error as Error;
+  }
 }
 
 function isPipeFull(error: unknown): boolean {
