@@ -143,6 +143,7 @@ export class LogOutput {
     const rest = restOf(batch, byteCount);
     if (rest === undefined) return;
     this.#droppedLines += countLines(rest);
+    this.#dropReason = typeof result === 'number' || isPipeFull(result) ? stalledReason : errorCode(result);
     if (byteCount > 0 && batch.bytes[byteCount - 1] !== newline) this.#endsMidLine = true;
   }
 

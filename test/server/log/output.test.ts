@@ -135,6 +135,17 @@ test('on a full device, every line is counted, nothing throws, and a flush retur
   closeSync(full);
 });
 
+test('a write that fails during a flush is reported with its own error', async () => {
+  const output = new LogOutput(writer, gap);
+  closeSync(reader);
+  output.write('a\n');
+  output.flushSync();
+  reader = openSync(join(home, 'pipe'), constants.O_RDONLY | constants.O_NONBLOCK);
+  output.write('b\n');
+  // The failing write runs on another thread, and may come only after the pipe has been opened again.
+  expect(await readUntil('b\n')).toMatch(/^(1 missing: EPIPE|a)\nb\n$/);
+});
+
 test('a closed pipe is not fatal', async () => {
   const output = new LogOutput(writer, gap);
   closeSync(reader);
