@@ -18,7 +18,6 @@ import { countLeases, decodeRecord } from '../../core/store/records/records.ts';
 import { BackendCorruption, BackendVerifier } from '../../core/store/records/verifier.ts';
 import { unpackRecords } from '../../core/store/records/version-pack.ts';
 import { readVersion } from '../../core/store/records/version-record.ts';
-import type { Scheduler } from '../../platform/scheduler.ts';
 import type { BackendSnapshot } from '../backend/leveldb/store.ts';
 import { authItems } from '../format/bbolt/auth-records.ts';
 import {
@@ -75,15 +74,14 @@ interface Plan {
 /** Rejects with `BackendUnreadableError` if the backend is damaged. */
 export async function openSnapshotFile(backend: BackendSource, perRange = leasesPerRange): Promise<SnapshotFile> {
   await checkReadable(backend);
-  const { scheduler } = backend;
   const snapshot = backend.snapshot();
   try {
     const plan = await planFile(backend, snapshot, perRange);
     const layout = new FileLayout();
     // The generators run only when the file is read, in the order in which their pages are allocated here.
     const buckets = [
-      encodeLeases(new TreeWriter(layout.allocate('lease', plan.leases)), plan.leaseStarts, snapshot, scheduler),
-      encodeKeys(new TreeWriter(layout.allocate('key', plan.keys)), snapshot, scheduler),
+      encodeLeases(new TreeWriter(layout.allocate('lease', plan.leases)), plan.leaseStarts, snapshot, backend),
+      encodeKeys(new TreeWriter(layout.allocate('key', plan.keys)), snapshot, backend),
       ...Object.entries(plan.smallBuckets).map(([name, items]) => {
         const size = new TreeSize();
         for (const [key, value] of items) size.add(key.length, value.length);
@@ -92,7 +90,7 @@ export async function openSnapshotFile(backend: BackendSource, perRange = leases
     ];
     for (const name of emptyBuckets) layout.allocate(name, new TreeSize());
     const { header, trailer, totalBytes } = layout.frame();
-    const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]], scheduler);
+    const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]], backend);
     return { totalBytes, chunks, close: () => snapshot.close() };
   } catch (error) {
     await snapshot.close();
@@ -144,13 +142,13 @@ function* encodeItems(tree: TreeWriter, items: readonly BucketItem[]): Pages {
   yield* tree.finish();
 }
 
-async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot, scheduler: Scheduler): Pages {
+async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot, backend: BackendSource): Pages {
   const checker = new RecordChecker();
   const pauses = new PauseCounter(workPerStep);
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
-      if (pauses.due(recordCost(record))) await scheduler.pause();
-      const version = readVersion(reverify(checker, record));
+      if (pauses.due(recordCost(record))) await backend.scheduler.pause();
+      const version = readVersion(reverify(backend, checker, record));
       const page = version === undefined ? undefined : tree.add(...versionItem(version));
       if (page !== undefined) yield page;
     }
@@ -162,18 +160,18 @@ async function* encodeLeases(
   tree: TreeWriter,
   rangeStarts: readonly bigint[],
   snapshot: Snapshot,
-  scheduler: Scheduler,
+  backend: BackendSource,
 ): Pages {
   const pauses = new PauseCounter(workPerStep);
   for (const [i, from] of rangeStarts.entries()) {
     const range = new LeaseRange(from, rangeStarts[i + 1] ?? 2n ** 64n);
-    await collectLeases(range, snapshot, pauses, scheduler);
+    await collectLeases(range, snapshot, pauses, backend);
     // The sort is a generator that yields between its steps, and returns the leases' indexes in ID order.
     const sorting = range.sort();
     let step = sorting.next();
-    for (; step.done !== true; step = sorting.next()) if (pauses.due(sortStepWork)) await scheduler.pause();
+    for (; step.done !== true; step = sorting.next()) if (pauses.due(sortStepWork)) await backend.scheduler.pause();
     for (const index of step.value) {
-      if (pauses.due(recordWork)) await scheduler.pause();
+      if (pauses.due(recordWork)) await backend.scheduler.pause();
       const page = tree.add(...range.itemAt(index), leaseItemBytes.value);
       if (page !== undefined) yield page;
     }
@@ -185,13 +183,13 @@ async function collectLeases(
   range: LeaseRange,
   snapshot: Snapshot,
   pauses: PauseCounter,
-  scheduler: Scheduler,
+  backend: BackendSource,
 ): Promise<void> {
   const checker = new RecordChecker();
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
-      if (pauses.due(recordCost(record))) await scheduler.pause();
-      const decoded = decodeRecord(reverify(checker, record));
+      if (pauses.due(recordCost(record))) await backend.scheduler.pause();
+      const decoded = decodeRecord(reverify(backend, checker, record));
       if (typeof decoded !== 'object') continue;
       if (decoded.type === 'lease') range.add(decoded);
       // Leases sort before key versions, so none follows.
@@ -205,30 +203,34 @@ function recordCost(record: BackendRecord): number {
 }
 
 /** Verifies a record that was valid in the first pass. The result is valid until the next call. */
-function reverify(checker: RecordChecker, record: BackendRecord): VerifiedRecord {
+function reverify(backend: BackendSource, checker: RecordChecker, record: BackendRecord): VerifiedRecord {
   const verified = checker.verify(record);
-  if (verified === undefined) throw new Error('the backend changed while it was read');
+  if (verified === undefined) throw new BackendUnreadableError(backend, 'a record changed while it was read');
   return verified;
 }
 
-/** Regroups pages into chunks of equal size. The last may be shorter. */
-async function* splitIntoChunks(sections: readonly Pages[], scheduler: Scheduler): AsyncGenerator<Buffer> {
+/** Regroups pages into chunks of equal size. The last may be shorter. Reports damage found in reading them. */
+async function* splitIntoChunks(sections: readonly Pages[], backend: BackendSource): AsyncGenerator<Buffer> {
   let chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
   let [end, chunkCount] = [0, 0];
-  for (const pages of sections) {
-    for await (const page of pages) {
-      for (let from = 0; from < page.length;) {
-        const count = page.copy(chunk, end, from);
-        from += count;
-        end += count;
-        if (end < snapshotFileChunkBytes) continue;
-        yield chunk;
-        // Branch pages come from memory, so nothing else would yield to the event loop.
-        if (++chunkCount % chunksPerStep === 0) await scheduler.pause();
-        chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
-        end = 0;
+  try {
+    for (const pages of sections) {
+      for await (const page of pages) {
+        for (let from = 0; from < page.length;) {
+          const count = page.copy(chunk, end, from);
+          from += count;
+          end += count;
+          if (end < snapshotFileChunkBytes) continue;
+          yield chunk;
+          // Branch pages come from memory, so nothing else would yield to the event loop.
+          if (++chunkCount % chunksPerStep === 0) await backend.scheduler.pause();
+          chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
+          end = 0;
+        }
       }
     }
+  } catch (error) {
+    throw reportIfDamage(backend, error);
   }
   if (end > 0) yield chunk.subarray(0, end);
 }

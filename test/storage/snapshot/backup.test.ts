@@ -1,7 +1,7 @@
 /** A snapshot file (formats.md) is a complete, consistent copy of an intact backend. Also covers defragmentation. */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import type { BackendBatch, BackendRecord } from '../../../src/core/store/backend.ts';
@@ -113,6 +113,21 @@ describe('a snapshot file', () => {
     const empty = await DiskBackend.create(join(await scratchDirectory(), 'backend'), new Scheduler());
     await expect(openSnapshotFile(empty)).rejects.toThrow(/meta record is missing/);
     await empty.close();
+  });
+
+  test('reports damage that appears after it was opened', async () => {
+    const backend = await createBackendFrom(machineAt(50));
+    const onDamage = vi.spyOn(backend.owner, 'onDamage');
+    const snapshot = backend.snapshot();
+    vi.spyOn(backend, 'snapshot').mockReturnValue(snapshot);
+    const file = await openSnapshotFile(backend);
+    vi.spyOn(snapshot, 'chunks').mockImplementation(async function* () {
+      yield [{ key: Uint8Array.of(2, 0), value: Uint8Array.of(1) }];
+    });
+    await expect(Array.fromAsync(file.chunks())).rejects.toBeInstanceOf(BackendUnreadableError);
+    expect(onDamage).toHaveBeenCalledOnce();
+    await file.close();
+    await backend.close();
   });
 
   test('releases the backend if it is abandoned halfway', async () => {
