@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { parseBool } from '../../base/argv.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import { ConfigError } from './error.ts';
-import { clientSide, peerSide, readTls, tlsWarnings } from './tls.ts';
+import { clientSide, peerSide, readTls, tlsWarnings, unusedPeerClientCertWarnings } from './tls.ts';
 import {
   isLocal,
   isWildcard,
@@ -48,6 +48,7 @@ export function readAddresses(values: FlagValues, dataDir: string, warnings: str
   if (!allowInsecurePeers) warnings.push(...insecureUrls(listenPeerUrls, peerTls).map(insecurePeerWarning));
   warnings.push(...insecureUrls(clientUrls, clientTls).map(insecureClientWarning));
   warnings.push(...tlsWarnings(clientTls, clientUrls), ...tlsWarnings(peerTls, listenPeerUrls));
+  warnings.push(...unusedPeerClientCertWarnings(values));
   const unreachable = advertised.map(unreachableReason).find((reason) => reason !== undefined);
   if (unreachable !== undefined) warnings.push(`${values.sourceOf('advertise-client-urls')}: ${unreachable}`);
   return {

@@ -47,6 +47,14 @@ export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly L
   ];
 }
 
+/** etcd starts with this mistake and ignores the flags, so it is not an error. */
+export function unusedPeerClientCertWarnings(values: FlagValues): readonly string[] {
+  if (values.text('peer-cert-file') !== '') return [];
+  return ['peer-client-cert-file', 'peer-client-key-file']
+    .filter((flag) => values.text(flag) !== '')
+    .map((flag) => `${values.sourceOf(flag)}: has no effect without --peer-cert-file; set that too, or leave it out`);
+}
+
 /** Throws if a configuration file overrides a flag or variable that restricts who may connect. */
 export function checkOverriddenRestrictions(values: FlagValues): void {
   const restrictions = [clientSide, peerSide].flatMap((side) => [...restrictionFlags(side), side.authFlag]);

@@ -32,6 +32,13 @@ describe('valid configurations', () => {
     expect(clientTls?.selfSigned?.hosts).toEqual(['127.0.0.1']);
   });
 
+  it.each([[[]], [['--peer-auto-tls']]])('a peer client certificate without --peer-cert-file warns (%j)', (flags) => {
+    const pair = [...flags, '--peer-client-cert-file=a', '--peer-client-key-file=b'];
+    const warning = '--peer-client-cert-file: has no effect without --peer-cert-file; set that too, or leave it out';
+    expect(config(pair).warnings).toContain(warning);
+    expect(config([...pair, '--peer-cert-file=c', '--peer-key-file=d']).warnings).not.toContain(warning);
+  });
+
   it('the default is one member on etcd’s loopback ports', () => {
     expect(config([])).toEqual({
       name: 'default',
