@@ -581,7 +581,8 @@ export class Node {
     this.#machine = this.#applier.attach(machine);
     this.#demoteIfDeposed(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();
-    this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
+    if (this.corruptionChecker.suspendReason === undefined) this.watchHub.replaceHistory(machine.history);
+    else this.watchHub.replaceCorruptHistory(machine.history);
   }
 
   #createLeaderTasks(): LeaderTasks {

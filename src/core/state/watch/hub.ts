@@ -64,7 +64,10 @@ export class WatchHub {
   unsyncedCount = 0;
   /** Set while `advanceInSteps` wakes watchers. A watcher may then be unsynced although its owner has not been told. */
   waking = false;
-  /** The revision that `advanceInSteps` will reach, while it is matching. `#revision` is still the old one then. */
+  /**
+   * The revision that `advanceInSteps` will reach, while it is matching. A watcher that is added then has missed a part
+   * of the matching, and pulls up to this revision itself. Only so can a watcher read beyond `#revision`.
+   */
   #matchingTo: number | undefined;
 
   constructor(history: History) {
@@ -116,7 +119,6 @@ export class WatchHub {
     watcher.id = ++this.#lastId;
     this.#watchers.add(watcher.id, watcher);
     this.#ranges.add(range, watcher);
-    // Nothing will wake it for the revisions that are matched already, or partly, so it must read those itself.
     const lastMatched = this.#matchingTo ?? this.#revision;
     if (next <= lastMatched) this.#unsync(watcher, lastMatched);
     return watcher;
@@ -215,23 +217,28 @@ export class WatchHub {
   /** Moves the hub to `to`. Returns the watchers that were synced until now, and have something to pull. */
   #commit(from: number, to: number, matched: readonly Watcher[]): Watcher[] {
     this.#revision = to;
-    const woken = this.#history.gapFrom(from) === undefined ? [] : this.#findSkippedWatchers(from);
+    const woken: Watcher[] = [];
+    const hasNewGap = this.#history.gapFrom(from) !== undefined;
+    if (hasNewGap) for (const each of this.#watchers.values()) if (this.#startsInGap(each, from)) woken.push(each);
     for (const watcher of woken) this.#unsync(watcher, to);
     for (const watcher of matched) {
-      const lastMatch = watcher.takeMatches();
-      if (lastMatch === undefined) continue;
-      if (!watcher.isUnsynced) woken.push(watcher);
-      this.#unsync(watcher, lastMatch);
+      const firstMatch = watcher.takeFirstMatch();
+      const hasPulledMatches = watcher.nextRevision > watcher.lastMatch;
+      if (watcher.cancelled || hasPulledMatches) continue;
+      if (!watcher.isUnsynced) {
+        watcher.nextRevision = firstMatch;
+        watcher.keepSpan(firstMatch);
+        woken.push(watcher);
+      }
+      this.#unsync(watcher, watcher.lastMatch);
     }
     return woken;
   }
 
   /** A watcher can start at a future revision, which a skip may then leave out. Its next `pull` must tell it so. */
-  #findSkippedWatchers(from: number): Watcher[] {
-    return [...this.#watchers.values()].filter(
-      ({ isUnsynced, nextRevision }) =>
-        !isUnsynced && nextRevision > from && this.#oldestStart(nextRevision) > nextRevision,
-    );
+  #startsInGap({ isUnsynced, nextRevision }: Watcher, firstNewRevision: number): boolean {
+    const waitsForStart = !isUnsynced && nextRevision > firstNewRevision;
+    return waitsForStart && this.#oldestStart(nextRevision) > nextRevision;
   }
 
   /** Records that the watcher must read up to `lastRevision`. No other method makes a watcher unsynced. */
@@ -267,7 +274,7 @@ export class WatchHub {
   #moveTo(watcher: Watcher, next: number): void {
     watcher.nextRevision = next;
     if (next <= watcher.lastRevision) return;
-    // It skips to the hub's revision, unless it is ahead of that because an advance is in progress.
+    // It skips to the hub's revision, unless it has read beyond that (see `#matchingTo`).
     watcher.nextRevision = Math.max(next, this.#revision + 1);
     watcher.isUnsynced = false;
     this.unsyncedCount--;
@@ -281,19 +288,25 @@ export class WatchHub {
 
   /**
    * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume
-   * at their position, or get `compacted` on their next pull. If the old state was corrupt, the revision may decrease,
-   * and every watcher is woken because the events it received are invalid. A synced one has nothing to pull, but its
-   * owner, such as a waiter for a lock, can then read the state again.
+   * at their position, or get `compacted` on their next pull.
    */
-  replaceHistory(history: History, wasCorrupt = false): void {
-    if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
+  replaceHistory(history: History): void {
     assert(history.revision >= this.#revision, 'W2: an installed snapshot must not be older than the state');
     const from = this.#revision + 1;
     this.#history = history;
     this.#reader.replaceHistory(history);
     this.#revision = history.revision;
     this.#rereadFrom(from);
-    if (wasCorrupt) for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
+  }
+
+  /**
+   * After a corrupt state, the revision may decrease, and the events that watchers have received are invalid. So their
+   * positions are not corrected. All are woken, even with nothing to pull, and their owners must read the state again.
+   */
+  replaceCorruptHistory(history: History): void {
+    this.#revision = Math.min(this.#revision, history.revision);
+    this.replaceHistory(history);
+    for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
   }
 
   /** Makes every watcher read up to the hub's revision, because those from `from` on were not matched. */

@@ -58,9 +58,9 @@ export class Watcher {
   isUnsynced = false;
   cancelled = false;
   id = 0;
-  /** What `noteMatch` has noted: the first and last revision that match, and the index range in the first. */
+  /** What `noteMatch` has noted: the last and first revision that match, and the index range in the first. */
+  lastMatch = noMatch;
   #firstMatch = noMatch;
-  #lastMatch = noMatch;
   #matchFrom = 0;
   #matchTo = 0;
   /** The matches in the revision that made the watcher unsynced. */
@@ -82,23 +82,20 @@ export class Watcher {
       this.#matchFrom = at;
     }
     if (this.#firstMatch === revision) this.#matchTo = at + 1;
-    this.#lastMatch = revision;
+    this.lastMatch = revision;
     return isFirst;
   }
 
-  /**
-   * Consumes the noted matches, and moves a synced watcher to the first. Returns the last matching revision, or
-   * undefined if the watcher was cancelled or has pulled that revision since it was noted.
-   */
-  takeMatches(): number | undefined {
+  /** Returns the first noted revision. The next `noteMatch` begins new notes. */
+  takeFirstMatch(): number {
     const firstMatch = this.#firstMatch;
     this.#firstMatch = noMatch;
-    if (this.cancelled || this.#lastMatch < this.nextRevision) return undefined;
-    if (!this.isUnsynced) {
-      this.nextRevision = firstMatch;
-      this.#span = { revision: firstMatch, from: this.#matchFrom, to: this.#matchTo };
-    }
-    return this.#lastMatch;
+    return firstMatch;
+  }
+
+  /** Keeps the noted index range of the first match for `matchSpan`. */
+  keepSpan(firstMatch: number): void {
+    this.#span = { revision: firstMatch, from: this.#matchFrom, to: this.#matchTo };
   }
 
   /** Returns the index range that may contain matches, for a revision with `count` changes. */

@@ -58,7 +58,7 @@ function oldestRevision(read: Range | Txn, current: number): number {
 }
 
 /** Runs a part of a read that other parts follow. Sweeps keep waiting, even if that part yields `storeNotNeeded`. */
-export function* keepingStore<T>(steps: Steps<T>): Steps<T> {
+export function* blockingSweeps<T>(steps: Steps<T>): Steps<T> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

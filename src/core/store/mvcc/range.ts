@@ -1,9 +1,9 @@
 /**
  * Selects the keys of a RangeRequest, as etcd does. The filters apply first (`range-filters.ts`), then the order, then
- * the limit (`range-collector.ts`). The count covers all keys in the range, even those that a filter rejects.
+ * the limit (`range-collector.ts`). The count covers all keys in the range, even those that a filter rejects. Only
+ * with our extension `onlyLockKeys` may it leave out the keys that belong to no lock.
  *
- * In general, `selectRange` scans the range page by page, and entries may be applied between the pages (see
- * `OpenRead`). The functions after it answer counts, and the requests of locks, without a scan where they can.
+ * `scanRange` is the general method. The functions after it answer counts and locks without a scan where they can.
  * Invariants: K6 (exact reads at retained revisions).
  */
 import { emptyBytes } from '../../../base/bytes.ts';
@@ -14,7 +14,7 @@ import type { KvStore } from './kv-store.ts';
 import { isLockVersion } from './lock-index.ts';
 import { compareKeyAt } from './memory/block.ts';
 import { isTombstone, type KeyVersion } from './memory/key-version.ts';
-import { keepingStore } from './open-read.ts';
+import { blockingSweeps } from './open-read.ts';
 import { Queue } from './queue-cache.ts';
 import { createCollector, type Selection, versionsMovedPerStep } from './range-collector.ts';
 import { isFiltered, passesFilters } from './range-filters.ts';
@@ -44,29 +44,28 @@ const indexedLocksMax = 2_048;
 
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. A command that is being applied
- * passes `LATEST_REVISION`. During any other read, writes may be applied between the steps.
+ * passes `LATEST_REVISION`. During any other read, writes may be applied between the steps (see `OpenRead`), but not
+ * before the first.
  */
-export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
+export function selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
   const interval = requestInterval(range);
-  // The keys of locks have an index of their own.
-  const locks = range.onlyLockKeys && !range.countOnly ? findLocks(kv, interval, revision) : undefined;
-  if (locks !== undefined) return yield* selectAmong(locks, range);
-
+  if (range.countOnly) return selectCount(kv, interval, revision);
+  const locks = range.onlyLockKeys ? findLocks(kv, interval, revision) : undefined;
+  if (locks !== undefined) return selectLocks(locks, range);
+  if (!kv.revisions.isLatest(revision)) return scanRange(kv, range, interval, revision);
   // The index counts the *live* keys, those that exist now, without visiting them.
-  const liveCount = kv.revisions.isLatest(revision) ? kv.index.countLive(interval) : undefined;
-  if (range.countOnly || liveCount === 0) return onlyCount(liveCount ?? (yield* countAt(kv, interval, revision)));
+  const count = kv.index.countLive(interval);
+  const isLongQueue = count > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval);
+  if (isLongQueue) return selectFromQueue(kv, range, interval, revision, count);
+  return scanRange(kv, range, interval, revision, count);
+}
 
-  // Each waiter in a lock's long queue asks for one key of it, and must not scan them all.
-  if (liveCount !== undefined && liveCount > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
-    if (shouldCacheQueue(kv, interval, liveCount)) yield* cacheQueue(kv, range, interval, revision);
-    const selection = selectFromQueue(kv, range, interval, revision, liveCount);
-    if (selection !== undefined) return selection;
-  }
-
-  // The scan can stop once the collector needs no more keys, but only if the count is known without it.
+/** Reads the range page by page. If the `count` of its keys is known, it stops once the collector needs no more. */
+function* scanRange(kv: KvStore, range: Range, interval: Interval, revision: number, count?: number): Steps<Selection> {
+  if (count === 0) return onlyCount(0);
   const collector = createCollector(range);
-  const mayStopEarly = Number.isFinite(collector.remaining);
-  const knownCount = liveCount ?? (mayStopEarly ? yield* countByUndoing(kv, interval, revision) : undefined);
+  const needsFewKeys = Number.isFinite(collector.remaining);
+  if (needsFewKeys) count ??= yield* countByUndoing(kv, interval, revision);
   const hasFilters = isFiltered(range);
   let scannedCount = 0;
   for (let rest: Interval | undefined = interval; rest !== undefined;) {
@@ -74,10 +73,10 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     scannedCount += page.versions.length;
     for (const version of page.versions) if (!hasFilters || passesFilters(range, version)) collector.add(version);
     rest = page.rest;
-    if (knownCount !== undefined && collector.remaining <= 0) break;
+    if (count !== undefined && collector.remaining <= 0) break;
     if (rest !== undefined) yield;
   }
-  return yield* collector.finish(knownCount ?? scannedCount);
+  return yield* collector.finish(count ?? scannedCount);
 }
 
 /** Writes may have been applied since the last page. The live keys are then no longer those of `revision`. */
@@ -99,10 +98,10 @@ function onlyCount(count: number): Selection {
   return { versions: [], more: false, count };
 }
 
-/** Counts the keys at a revision that is not the latest. */
-function* countAt(kv: KvStore, interval: Interval, revision: number): Steps<number> {
+function* selectCount(kv: KvStore, interval: Interval, revision: number): Steps<Selection> {
+  if (kv.revisions.isLatest(revision)) return onlyCount(kv.index.countLive(interval));
   const known = yield* countByUndoing(kv, interval, revision);
-  if (known !== undefined) return known;
+  if (known !== undefined) return onlyCount(known);
   let count = 0;
   for (let rest: Interval | undefined = interval; rest !== undefined;) {
     const page: Page = kv.index.pageAt(rest, revision, kv.keysPerStep);
@@ -110,7 +109,7 @@ function* countAt(kv: KvStore, interval: Interval, revision: number): Steps<numb
     rest = page.rest;
     if (rest !== undefined) yield;
   }
-  return count;
+  return onlyCount(count);
 }
 
 /**
@@ -133,8 +132,7 @@ function* countByUndoing(kv: KvStore, interval: Interval, revision: number): Ste
   return count;
 }
 
-/** Unlike a scan, this counts only the lock keys, which our extension `onlyLockKeys` allows. */
-function selectAmong(locks: readonly KeyVersion[], range: Range): Steps<Selection> {
+function selectLocks(locks: readonly KeyVersion[], range: Range): Steps<Selection> {
   const collector = createCollector(range);
   for (const version of locks) if (passesFilters(range, version)) collector.add(version);
   return collector.finish(locks.length);
@@ -185,38 +183,39 @@ function isQueuePrefix({ from, to }: Interval): boolean {
   return from.endsWith('/') && to === `${from.slice(0, -1)}0`;
 }
 
-function shouldCacheQueue({ index }: KvStore, { from }: Interval, liveCount: number): boolean {
-  return index.queues.get(from) === undefined && liveCount <= index.queues.keysMax;
+/** Each waiter in a long queue asks for one of its `count` keys, and must not scan them all. */
+function* selectFromQueue(
+  kv: KvStore,
+  range: Range,
+  interval: Interval,
+  revision: number,
+  count: number,
+): Steps<Selection> {
+  const { queues } = kv.index;
+  if (queues.get(interval.from) === undefined && count <= queues.keysMax) {
+    const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
+    // The scan at the end of this function may need versions that a sweep would remove.
+    const { versions } = yield* blockingSweeps(scanRange(kv, all, interval, revision, count));
+    yield* cacheQueue(kv, interval, versions, revision);
+  }
+  // The cache reflects the current revision, which may have advanced while it was filled.
+  const queue = kv.revisions.isLatest(revision) ? queues.get(interval.from) : undefined;
+  if (queue !== undefined) {
+    const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
+    if (version === undefined) return { versions: [], more, count };
+    // For the lock `a`, this may be a key of the lock `a/b`, which the filter `lockNameLength` rejects.
+    if (passesFilters(range, version)) return { versions: [version], more, count };
+  }
+  return yield* scanRange(kv, range, interval, revision, count);
 }
 
-/** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
-function* cacheQueue(kv: KvStore, range: Range, interval: Interval, revision: number): Steps<void> {
-  const { index, revisions } = kv;
-  const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
-  // If this fails to fill the cache, the caller scans, and may need old versions.
-  const { versions } = yield* keepingStore(selectRange(kv, all, revision));
-  const queue = new Queue(index.keys);
+/** Caches the versions that were read at `revision`, unless the store has changed since. */
+function* cacheQueue(kv: KvStore, { from }: Interval, versions: Iterable<KeyVersion>, revision: number): Steps<void> {
+  const queue = new Queue(kv.index.keys);
   const pauses = new PauseCounter(versionsMovedPerStep);
   for (const version of versions) {
     queue.push(version);
     if (pauses.due()) yield;
   }
-  if (revisions.isLatest(revision)) index.queues.set(interval.from, queue);
-}
-
-/** Returns undefined if the scan must find the key. */
-function selectFromQueue(
-  { index, revisions }: KvStore,
-  range: Range,
-  { from }: Interval,
-  revision: number,
-  count: number,
-): Selection | undefined {
-  // The cache reflects the current revision, which may have advanced while it was filled.
-  const queue = revisions.isLatest(revision) ? index.queues.get(from) : undefined;
-  if (queue === undefined) return undefined;
-  const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
-  if (version === undefined) return { versions: [], more, count };
-  // For the lock `a`, this may be a key of the lock `a/b`, which the filter `lockNameLength` rejects.
-  return passesFilters(range, version) ? { versions: [version], more, count } : undefined;
+  if (kv.revisions.isLatest(revision)) kv.index.queues.set(from, queue);
 }
