@@ -15,15 +15,15 @@ export class Deadline implements WaitLimit {
   /** May be infinite. */
   readonly totalMs: number;
   /** The caller chose the timeout, so it also runs while the operation waits behind others that get responses. */
-  readonly isStrict: boolean;
+  readonly isChosenByCaller: boolean;
   /** In monotonic ms. */
   atMs: number;
   readonly #clock: Clock;
 
-  constructor(clock: Clock, totalMs: number, signal: AbortSignal | undefined, isStrict = true) {
+  constructor(clock: Clock, totalMs: number, signal: AbortSignal | undefined, isChosenByCaller = true) {
     this.signal = signal;
     this.totalMs = totalMs;
-    this.isStrict = isStrict;
+    this.isChosenByCaller = isChosenByCaller;
     this.atMs = clock.monotonicMs() + totalMs;
     this.#clock = clock;
   }
@@ -31,8 +31,11 @@ export class Deadline implements WaitLimit {
   /** Returns the deadline of the operation that these settings belong to, or starts one. */
   static of({ clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number }, settings: Limits): Deadline {
     const { deadline, signal, timeout } = settings;
-    const isStrict = timeout !== undefined;
-    return deadline ?? new Deadline(clock, isStrict ? durationMs(timeout, 'timeout') : timeoutMs, signal, isStrict);
+    const isChosenByCaller = timeout !== undefined;
+    return (
+      deadline ??
+      new Deadline(clock, isChosenByCaller ? durationMs(timeout, 'timeout') : timeoutMs, signal, isChosenByCaller)
+    );
   }
 
   /** The time that is left. */

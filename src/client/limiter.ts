@@ -45,7 +45,7 @@ export class Limiter {
   wait(weight: number, deadline: Deadline): Promise<boolean> {
     let countedMs = this.#clock.monotonicMs();
     const putOff = (): void => {
-      if (deadline.isStrict || this.#progressMs <= countedMs) return;
+      if (deadline.isChosenByCaller || this.#progressMs <= countedMs) return;
       deadline.atMs += this.#progressMs - countedMs;
       countedMs = this.#progressMs;
     };

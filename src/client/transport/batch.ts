@@ -61,9 +61,8 @@ export class Batch implements StreamSink {
   #timer: Timer | undefined;
   /** When results last arrived. */
   #progressMs = Number.NEGATIVE_INFINITY;
-  /** Set if the last pending calls were abandoned. Only the end of the stream shows whether they were sent. */
-  #awaitingEnd: Abandonment | undefined;
-  #hasEnded = false;
+  /** The calls whose abandonment cancelled the stream. `end` rejects them, since only it knows if they were sent. */
+  #lastAbandoned: Abandonment | undefined;
 
   /** The calls must have the stream's metadata. */
   constructor(clock: Clock, stream: BatchStream, calls: readonly BatchedCall[], fallback: BatchFallback) {
@@ -114,35 +113,24 @@ export class Batch implements StreamSink {
     this.end(undefined);
   }
 
-  /** The stream calls this when it ends. `message` may have ended the batch before, and only the first end counts. */
+  /** Settles the remaining calls. It runs after the last result and when the stream ends, so possibly twice. */
   end(failure: CallFailure | undefined): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
     this.#timer?.cancel();
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
-    // The results of earlier batches on this stream count too.
-    const hasResults = this.#stream.hasResponded;
-    const isSent = hasResults || failure?.sent !== false;
-    const isRefused = !hasResults && failure !== undefined && unsupportedCodes.includes(failure.grpcCode);
-    if (this.#awaitingEnd !== undefined) rejectAbandoned(this.#awaitingEnd, isSent);
+    const delivery = judgeDelivery(this.#stream, failure);
+    if (this.#lastAbandoned !== undefined) rejectAbandoned(this.#lastAbandoned, delivery !== 'unsent');
     const calls = [...this.#pending.values()];
     this.#pending.clear();
-    if (isRefused) this.#sendEachAlone(calls);
-    else if (!isSent) for (const call of calls) call.reject(failure);
-    else if (calls.length > 0) this.#rejectInDoubt(calls, failure);
-  }
-
-  /** The server has refused the batch as a whole, so its calls are safe to send again. */
-  #sendEachAlone(calls: readonly BatchedCall[]): void {
-    this.#fallback.onUnsupported();
-    for (const call of calls) this.#fallback.sendAlone(call);
-  }
-
-  /** The calls may have run, so they are not sent again. */
-  #rejectInDoubt(calls: readonly BatchedCall[], failure: CallFailure | undefined): void {
-    // A proxy that routes by path may have passed the batch to another service. Later calls then avoid batches.
-    if (!this.#stream.hasResponded) this.#fallback.onUnsupported();
-    for (const call of calls) call.reject(toUnknownOutcome(failure));
+    if (delivery === 'unsent') {
+      for (const call of calls) call.reject(failure);
+    } else if (delivery === 'refused') {
+      this.#fallback.onUnsupported();
+      for (const call of calls) this.#fallback.sendAlone(call);
+    } else if (calls.length > 0) {
+      // A proxy that routes by path may have passed the batch to another service. Later calls then avoid batches.
+      if (!this.#stream.hasResponded) this.#fallback.onUnsupported();
+      for (const call of calls) call.reject(toUnknownOutcome(failure));
+    }
   }
 
   /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */
@@ -171,9 +159,17 @@ export class Batch implements StreamSink {
       rejectAbandoned({ calls, code, text }, true);
       return;
     }
-    this.#awaitingEnd = { calls, code, text };
+    this.#lastAbandoned = { calls, code, text };
     this.#stream.cancel();
   }
+}
+
+/** What became of the calls without a result. They may have run only if they are `inDoubt`. */
+function judgeDelivery(stream: BatchStream, failure: CallFailure | undefined): 'unsent' | 'refused' | 'inDoubt' {
+  // A response, even to an earlier batch, shows that the stream reaches a member that runs batches.
+  if (stream.hasResponded || failure === undefined) return 'inDoubt';
+  if (unsupportedCodes.includes(failure.grpcCode)) return 'refused';
+  return failure.sent ? 'inDoubt' : 'unsent';
 }
 
 function rejectAbandoned({ calls, code, text }: Abandonment, isSent: boolean): void {

@@ -19,10 +19,8 @@ import {
   CallFailure,
   cancelledError,
   closedError,
-  formatSeconds,
   grpcCodes,
   hasCode,
-  isRecoveryWait,
   LeaseError,
   needsNewToken,
   toLeaseError,
@@ -33,6 +31,7 @@ import type { Duration } from '../values.ts';
 import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, type WireCall, wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
+import { attemptMsMin, finalError, findFault, mayRetry } from './call-failure.ts';
 import type { Channel, Metadata } from './channel.ts';
 import { ReadLimiter } from './read-limiter.ts';
 import { SilentMembers } from './silent-members.ts';
@@ -83,12 +82,10 @@ interface ActiveCall {
 /** How long to wait for a response to begin if another member is available. Its end may take the whole timeout. */
 const attemptMsMax = 3_000;
 /**
- * A call with less time remaining is not retried, since the retry would probably time out in flight and turn a definite
- * failure into an unknown outcome.
+ * In an outage, the calls ahead have the same default timeout, and return their permits just before that of a waiting
+ * call ends. So a call with that timeout is sent only if the wait has left it this share of its time.
  */
-const attemptMsMin = 50;
-/** A call that fails this long after its deadline was held up by a pause of the process. */
-const lateMsMax = 1_000;
+const shareAfterWaitMin = 1 / 4;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
 /** The capacity of each limiter. A call takes one unit, and another for each `bytesPerCall` of its request. */
@@ -209,15 +206,12 @@ export class Calls {
     return needsNewToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
   }
 
-  /**
-   * Records the error of a call or stream, which may invalidate the token or mark the member as failed. An error that
-   * another member would return too, such as a denied permission, counts as a response and so as a success.
-   */
+  /** Records the error of a call or stream, which may invalidate the token or mark the member as failed. */
   reportError(channel: Channel, metadata: Metadata, error: LeaseError): void {
-    if (needsNewToken(error)) this.#tokens?.invalidate(metadata['token']);
-    else if ((error.retryable && !isRecoveryWait(error)) || error.code === 'corrupt') {
-      this.#balancer.reportFailure(channel, error);
-    } else this.#balancer.reportSuccess(channel);
+    const fault = findFault(error);
+    if (fault === 'token') this.#tokens?.invalidate(metadata['token']);
+    else if (fault === 'member') this.#balancer.reportFailure(channel, error);
+    else this.#balancer.reportSuccess(channel);
   }
 
   #limiterFor({ isUrgent, kind }: CallPlan): Limiter {
@@ -237,7 +231,9 @@ export class Calls {
         const leftMs = deadline.atMs - this.#clock.monotonicMs();
         const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
         const isTooLate = delayMs + attemptMsMin >= leftMs;
-        if (isTooLate || !this.#mayRetry(error, plan.kind)) throw finalError(error, cause, previous, leftMs);
+        if (isTooLate || !mayRetry(error, plan.kind !== 'once', this.#tokens)) {
+          throw finalError({ error, wasSent: cause instanceof CallFailure && cause.sent, leftMs }, previous);
+        }
         previous = error;
         await withAnySignal([deadline.signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
       }
@@ -295,18 +291,7 @@ export class Calls {
     return waitWithLimit(this.#clock, verifying, limit, () => `no response from ${channel.endpoint} in time`);
   }
 
-  #mayRetry(error: LeaseError, kind: CallKind): boolean {
-    if (kind === 'once' && error.mayHaveApplied) return false;
-    if (needsNewToken(error)) return this.#tokens?.renewable === true;
-    // After a recovery, the cluster rejects locks for longer than a call's timeout, so retries here would not help. A
-    // lock repeats the call itself, and can then tell the user why it waits.
-    return error.retryable && !isRecoveryWait(error);
-  }
-
-  /**
-   * Converts the error for the caller. It has `mayHaveApplied` if this attempt or an earlier one (`inDoubt`) may have
-   * been applied.
-   */
+  /** The error has `mayHaveApplied` if this attempt or an earlier one (`inDoubt`) may have been applied. */
   #toCallerError(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, inDoubt: boolean): LeaseError {
     const error = cause instanceof CallFailure ? toLeaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
     if (!(error instanceof LeaseError)) throw error;
@@ -317,37 +302,10 @@ export class Calls {
   }
 }
 
-/**
- * The time that a call must still have after its wait for a permit, which begins now. With less, it fails unsent.
- * `deadline.timeoutMs` is the time that is left.
- */
-function minimumToSendMs({ isStrict: isChosenByCaller, timeoutMs: leftMs }: Deadline): number {
+/** The time that a call must still have after its wait for a permit, which begins now. With less, it fails unsent. */
+function minimumToSendMs({ isChosenByCaller, timeoutMs: leftMs }: Deadline): number {
   // A caller may choose less than `attemptMsMin`, and its call must still be sent after a short wait.
-  if (isChosenByCaller) return Math.min(attemptMsMin, leftMs / 2);
-  // In an outage, the calls ahead have the same default timeout, and return their permits just before this one's ends.
-  return leftMs / 4;
-}
-
-/** The error of a call whose last attempt failed with `cause`, which `error` describes. `leftMs` may be negative. */
-function finalError(error: LeaseError, cause: unknown, previous: LeaseError | undefined, leftMs: number): LeaseError {
-  // A member without a leader may delay new connections, so the time can run out before a retry is sent. The previous
-  // error then tells the caller more than this timeout does. An unsent retry adds no doubt to it.
-  const wasSent = cause instanceof CallFailure && cause.sent;
-  const ranOutUnsent = !wasSent && leftMs <= attemptMsMin && isOutOfTime(error);
-  return ranOutUnsent && previous?.code === 'no_leader' ? previous : mentionProcessPause(error, -leftMs);
-}
-
-/** Whether the error has a code with which waits for a connection or a response end. */
-function isOutOfTime({ code }: LeaseError): boolean {
-  return code === 'timeout' || code === 'unavailable';
-}
-
-/** If a call ran out of time while this process was paused, says so in its error, which would blame the member. */
-function mentionProcessPause(error: LeaseError, overdueMs: number): LeaseError {
-  const { code, message, retryable, mayHaveApplied, cause } = error;
-  if (overdueMs < lateMsMax || !isOutOfTime(error)) return error;
-  const text = `${message}; this process was paused for at least ${formatSeconds(overdueMs)}`;
-  return new LeaseError(code, text, { retryable, mayHaveApplied, cause });
+  return isChosenByCaller ? Math.min(attemptMsMin, leftMs / 2) : leftMs * shareAfterWaitMin;
 }
 
 /** A `range` without an end reads a single key. */

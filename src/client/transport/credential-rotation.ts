@@ -27,16 +27,26 @@ export class CredentialRotation {
     if (nowMs >= this.#checkAtMs) this.#check(nowMs);
   }
 
+  /** The member has refused the user. Outdated credentials may be the cause, and are then replaced. */
+  onRefused(connection: TrackedConnection): void {
+    connection.isRefused = true;
+    this.replaceIfOutdated();
+  }
+
+  onAccepted(connection: TrackedConnection): void {
+    connection.isRefused = false;
+  }
+
   #check(nowMs: number): void {
     this.#checkAtMs = nowMs + credentialsCheckMs;
     // The old credentials may have been refused before the new ones arrived. During a health check, a watch could still
     // be opened with them. It would be refused in a message, unseen by the channel, and stay without events.
-    if (this.#connections.current.isRefused) this.replaceNow();
+    if (this.#connections.current.isRefused) this.replaceIfOutdated();
     this.#replaceAfterHealthCheck();
   }
 
-  /** Replaces the current connection if it is outdated. Call it after a failure: reconnecting would be in vain. */
-  replaceNow(): void {
+  /** Call after a failure, because reconnecting with outdated credentials would be in vain. */
+  replaceIfOutdated(): void {
     if (this.#isCurrentOutdated()) this.#connections.replace(this.#connections.current, this.#connections.open());
   }
 

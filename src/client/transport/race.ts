@@ -2,7 +2,7 @@
 import type { Clock } from '../clock.ts';
 
 /** How long an attempt may take before the next is started beside it. */
-const slowAttemptMs = 250;
+export const slowAttemptMs = 250;
 
 /**
  * Takes the next attempt whenever the earlier ones are slow or have failed. Resolves with the first result, or with

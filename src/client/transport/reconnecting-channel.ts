@@ -14,7 +14,7 @@ import { CallFailure, grpcCodes, learnerText } from '../errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
 import { ConnectionSet, type Dialer, type TrackedConnection } from './connection-set.ts';
 import { CredentialRotation } from './credential-rotation.ts';
-import { race } from './race.ts';
+import { race, slowAttemptMs } from './race.ts';
 
 /** How many new connections are tried at once. */
 const candidatesMax = 4;
@@ -42,10 +42,7 @@ export class ReconnectingChannel implements Channel {
   readonly #connections: ConnectionSet;
   readonly #rotation: CredentialRotation;
   readonly #backoff = new ReconnectBackoff();
-  /**
-   * When the last request that got a response was sent. While this is recent, `verify` skips its health check. A
-   * connection that has replaced the one that responded is recent too, so it needs no check either.
-   */
+  /** When the last request that got a response was sent, or the last successful `ready` began. */
   #verified: Instant | undefined;
   /** The health check of `verify` that is in progress, which concurrent writes share. */
   #verifying: Promise<void> | undefined;
@@ -59,40 +56,39 @@ export class ReconnectingChannel implements Channel {
   /** If no connection works, the current one stays. This then rejects only if its member has not responded at all. */
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const start = readClocks(systemClock);
-    this.#rotation.replaceNow();
+    this.#rotation.replaceIfOutdated();
     const old = this.#connections.current;
-    const chosen = await this.#findWorkingConnection(old, timeoutMs, signal);
-    if (chosen !== old) this.#connections.replace(old, chosen);
+    const { isServing, slowMs } = old.isUsed
+      ? { isServing: checkUsed(old, timeoutMs, signal), slowMs: slowAttemptMs }
+      : { isServing: connectUnused(old, timeoutMs, signal).then(() => true), slowMs: slowFirstConnectMs };
+    const oldIfServing = isServing.then((serves) => (serves ? old : Promise.reject()));
+    const opened: TrackedConnection[] = [];
+    const attempts = this.#attempts(oldIfServing, opened, start.monotonicMs + timeoutMs, signal);
+    const chosen = await race(systemClock, attempts, slowMs);
+    for (const connection of opened) {
+      if (connection === chosen) this.#connections.replace(old, connection);
+      else this.#connections.discard(connection);
+    }
+    if (chosen === undefined) await isServing;
     this.#verified = start;
   }
 
   /**
-   * Checks `old`, and opens further connections while the earlier ones are slow or have failed, because a load balancer
-   * may have given those to a member that hangs. Returns the first that works, or else `old` if its member responds. A
-   * new one works as soon as it is open. If its member does not serve either, the next call fails, and this runs again.
+   * Yields `first`, and then opens a connection each time `race` asks for more. It does so while the earlier ones are
+   * slow or have failed, because a load balancer may have given those to a member that hangs.
    */
-  async #findWorkingConnection(
-    old: TrackedConnection,
-    timeoutMs: number,
+  *#attempts(
+    first: Promise<TrackedConnection>,
+    opened: TrackedConnection[],
+    deadlineMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<TrackedConnection> {
-    const deadlineMs = systemClock.monotonicMs() + timeoutMs;
-    const [connections, backoff] = [this.#connections, this.#backoff];
-    const slowOldAttemptMs = old.isUsed ? undefined : slowFirstConnectMs;
-    const oldAttempt = expectServing(old, timeoutMs, signal);
-    const candidates: TrackedConnection[] = [];
-    function* attempts(): Generator<Promise<TrackedConnection>> {
-      yield oldAttempt;
-      while (candidates.length < candidatesMax && !connections.isClosed && backoff.tryReconnect()) {
-        const candidate = connections.open();
-        candidates.push(candidate);
-        yield expectServing(candidate, deadlineMs - systemClock.monotonicMs(), signal);
-      }
+  ): Generator<Promise<TrackedConnection>> {
+    yield first;
+    while (opened.length < candidatesMax && !this.#connections.isClosed && this.#backoff.tryReconnect()) {
+      const candidate = this.#connections.open();
+      opened.push(candidate);
+      yield connectUnused(candidate, deadlineMs - systemClock.monotonicMs(), signal).then(() => candidate);
     }
-    const chosen = await race(systemClock, attempts(), slowOldAttemptMs);
-    for (const candidate of candidates) if (candidate !== chosen) connections.discard(candidate);
-    if (chosen !== undefined) return chosen;
-    return await oldAttempt.catch((error) => (error instanceof NotServing ? old : Promise.reject(error)));
   }
 
   verify(): Promise<void> | undefined {
@@ -118,7 +114,7 @@ export class ReconnectingChannel implements Channel {
     try {
       const response = await connection.member.unary(path, request, options);
       this.#recordResponse(sent);
-      connection.isRefused = false;
+      this.#rotation.onAccepted(connection);
       return response;
     } catch (error) {
       this.#recordFailure(connection, error);
@@ -161,27 +157,21 @@ export class ReconnectingChannel implements Channel {
   #recordFailure(connection: TrackedConnection, failure: unknown): void {
     if (!(failure instanceof CallFailure)) return;
     if (failure.message.includes(learnerText)) connection.reachedLearner = true;
-    if (!refusalCodes.includes(failure.grpcCode)) return;
-    connection.isRefused = true;
-    this.#rotation.replaceNow();
+    if (refusalCodes.includes(failure.grpcCode)) this.#rotation.onRefused(connection);
   }
 }
 
-/** The member has responded, but cannot serve calls. */
-class NotServing extends Error {}
-
-/** Rejects unless the connection works. An unused one has not failed, and only needs to open. */
-async function expectServing(
-  connection: TrackedConnection,
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<TrackedConnection> {
-  const { member, isUsed, reachedLearner } = connection;
+/** An unused connection only needs to open. If its member does not serve, a call fails and `ready` runs again. */
+function connectUnused(connection: TrackedConnection, timeoutMs: number, signal?: AbortSignal): Promise<void> {
   connection.isUsed = true;
+  return connection.member.connect(timeoutMs, signal);
+}
+
+/** Resolves to whether the member serves, and rejects if it does not respond. A learner fails one check only. */
+async function checkUsed(connection: TrackedConnection, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+  const { member, reachedLearner } = connection;
   connection.reachedLearner = false;
-  if (!isUsed) await member.connect(timeoutMs, signal);
-  else if (!(await member.checkHealth(timeoutMs, signal)) || reachedLearner) throw new NotServing();
-  return connection;
+  return (await member.checkHealth(timeoutMs, signal)) && !reachedLearner;
 }
 
 class ReconnectBackoff {

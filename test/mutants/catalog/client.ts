@@ -218,7 +218,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H21',
     what: 'a batch without any result is taken as not sent',
-    edits: [edit('src/client/transport/batch.ts', 'hasResults || failure?.sent !== false', 'hasResults')],
+    edits: [edit('src/client/transport/batch.ts', "failure.sent ? 'inDoubt' : 'unsent'", "'unsent'")],
     caughtBy: ['K7', 'V14'],
     searches: busySearches,
   },
