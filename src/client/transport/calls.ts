@@ -211,7 +211,7 @@ export class Calls {
     const fault = findFault(error);
     if (fault === 'token') this.#tokens?.invalidate(metadata['token']);
     else if (fault === 'member') this.#balancer.reportFailure(channel, error);
-    else this.#balancer.reportSuccess(channel);
+    else this.#balancer.reportSuccess(channel, /* withoutLeader */ metadata['hasleader'] === undefined);
   }
 
   #limiterFor({ isUrgent, kind }: CallPlan): Limiter {

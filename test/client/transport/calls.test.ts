@@ -298,3 +298,12 @@ test('retries use exponential backoff with jitter', async () => {
   expect(atMs.length).toBeGreaterThanOrEqual(5);
   expect(atMs.length).toBeLessThanOrEqual(12);
 });
+
+test('an error that a member gives from its local state does not show that the cluster is available', async () => {
+  const member = await startMember(failWith(grpcCodes.permissionDenied, 'etcdserver: permission denied'));
+  const { balancer, calls } = await createCalls(member);
+  await catchError(calls.call('status', {}, { kind: 'read', withoutLeader: true }));
+  expect(balancer.connection.state).not.toBe('connected');
+  await catchError(calls.call('status', {}, { kind: 'read' }));
+  expect(balancer.connection.state).toBe('connected');
+});
