@@ -25,15 +25,8 @@ export function mayRetry(error: LeaseError, isRepeatable: boolean, tokens: Token
   return fault === 'token' ? tokens?.renewable === true : fault === 'member' && error.retryable;
 }
 
-interface LastAttempt {
-  readonly error: LeaseError;
-  readonly wasSent: boolean;
-  /** Negative after the deadline. */
-  readonly leftMs: number;
-}
-
-/** The error of a call that gives up. `previous` is that of the attempt before the last. */
-export function finalError({ error, wasSent, leftMs }: LastAttempt, previous: LeaseError | undefined): LeaseError {
+/** The error of a call that gives up after an attempt with `error`. `previous` is that of the attempt before it. */
+export function finalError(error: LeaseError, wasSent: boolean, leftMs: number, previous?: LeaseError): LeaseError {
   // A member without a leader may delay new connections, so the time can run out before a retry is sent. The previous
   // error then tells the caller more than this timeout does. An unsent retry adds no doubt to it.
   const ranOutUnsent = !wasSent && leftMs <= attemptMsMin && isOutOfTime(error);

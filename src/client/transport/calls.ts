@@ -51,10 +51,7 @@ export interface CallSettings {
   readonly deadline?: Deadline | undefined;
 }
 
-/**
- * The retry policy. `read` and `repeatable` calls can always be retried; `once` calls only if they are known not to
- * have been applied.
- */
+/** The retry policy. A `once` call is retried only if it is known not to have been applied, the others always. */
 export type CallKind = 'read' | 'once' | 'repeatable';
 
 export interface CallPlan {
@@ -183,13 +180,12 @@ export class Calls {
 
   /** Waits for the limiter's permit for a call, or for an operation of several. */
   async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
-    const { signal } = deadline;
     const neededMs = minimumToSendMs(deadline);
     const hasPermit = await limiter.wait(weight, deadline);
     if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
-    if (signal?.aborted === true) throw cancelledError(signal);
+    if (deadline.signal?.aborted === true) throw cancelledError(deadline.signal);
     const message = 'the call was not sent, because earlier calls of this client did not finish in time';
     throw new LeaseError('timeout', this.#balancer.explain(message), { retryable: true });
   }
@@ -231,9 +227,8 @@ export class Calls {
         const leftMs = deadline.atMs - this.#clock.monotonicMs();
         const delayMs = backoffMs(this.#clock, failures, backoffMsMin, backoffMsMax);
         const isTooLate = delayMs + attemptMsMin >= leftMs;
-        if (isTooLate || !mayRetry(error, plan.kind !== 'once', this.#tokens)) {
-          throw finalError({ error, wasSent: cause instanceof CallFailure && cause.sent, leftMs }, previous);
-        }
+        const givesUp = isTooLate || !mayRetry(error, plan.kind !== 'once', this.#tokens);
+        if (givesUp) throw finalError(error, cause instanceof CallFailure && cause.sent, leftMs, previous);
         previous = error;
         await withAnySignal([deadline.signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
       }

@@ -205,7 +205,7 @@ export class WatchHub {
     this.waking = false;
   }
 
-  /** Notes the change in each watcher that it matches. A watcher joins `matched` at its first match. */
+  /** A watcher joins `matched` at its first match. */
   #match(change: KeyVersion, revision: number, at: number, matched: Watcher[]): void {
     const type = isTombstone(change) ? 'delete' : 'put';
     this.#ranges.forEach(change.key, (watcher) => {
@@ -286,10 +286,7 @@ export class WatchHub {
     return events;
   }
 
-  /**
-   * Switches to the history of an installed snapshot, and wakes the watchers that may have missed events. They resume
-   * at their position, or get `compacted` on their next pull.
-   */
+  /** Switches to an installed snapshot's history. Watchers resume at their position, or get `compacted`. */
   replaceHistory(history: History): void {
     assert(history.revision >= this.#revision, 'W2: an installed snapshot must not be older than the state');
     const from = this.#revision + 1;

@@ -38,13 +38,7 @@ const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
 /** No revision has this number. */
 const noMatch = 0;
 
-/**
- * A registered watch. Only `WatchHub` creates watchers and modifies their fields.
- *
- * A synced watcher has pulled all its events up to the hub's revision, and `nextRevision` is only a lower bound for
- * future events. For an unsynced watcher, `nextRevision` is the first unread revision, and its consumer must call
- * `WatchHub.pull`.
- */
+/** A registered watch. Only `WatchHub` creates watchers and modifies their fields, and it describes their states. */
 export class Watcher {
   readonly spec: WatchSpec;
   readonly range: Interval;
@@ -52,6 +46,7 @@ export class Watcher {
   readonly wake: (watcher: Watcher) => void;
   /** The revision before the first that it delivers. */
   readonly startsAfter: number;
+  /** The first unread revision. For a synced watcher, only a lower bound for its future events. */
   nextRevision: number;
   /** The last revision that may match an unsynced watcher. */
   lastRevision = 0;
