@@ -14,14 +14,21 @@
  *    than the member processes their requests.
  * 6. `released`: it no longer counts. A cancelled upload comes here from any state but `queued`.
  *
- * The bytes in the first two states count against a second limit. Beyond that, uploads are *evicted*, and fail.
+ * In the first two states an upload is *evictable*: if the bytes of all these exceed a second limit, some fail.
  *
- * The transport reports to an upload or an account, which passes that on to the budget. The budget makes all decisions.
+ * An HTTP/2 connection has many uploads, and flow control lets each send some bytes without asking. So its account has
+ * two further, independent states:
+ *
+ * - *Throttled*, from when an upload has to wait until none does. Many new streams could fill the memory with their
+ *   first bytes, so they get a small window.
+ * - *Suspended*, from a stall until the client sends something. A paused client would get an open window for one upload
+ *   after another, and use them all at once when it resumes. So it gets no reservation.
+ *
+ * The transport reports to an upload or an account, which passes that on to the budget.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
 import { smallMessageBytesMax } from './limits.ts';
-import { type Http2Control, UploadThrottle } from './upload-throttle.ts';
 
 export interface UploadLimits {
   /** Reserved bytes, per connection and in total. */
@@ -38,12 +45,19 @@ export interface UploadListener {
   onEvicted(): void;
 }
 
+/** What an account needs from an HTTP/2 connection. Neither method may call the budget. */
+export interface Http2Control {
+  /** Gives new streams a small flow control window, or the normal one again. */
+  setThrottled(isThrottled: boolean): void;
+  /** Sends a frame to which a running client responds. */
+  probe(): void;
+}
+
 /** A connection loses its reservations if less than this fraction of them arrives between two ticks of the budget. */
 const progressMin = 1 / 32;
 
 type UploadState = 'unreserved' | 'waiting' | 'reserved' | 'complete' | 'queued' | 'released';
 
-/** Whether the bytes of an upload in this state count against `unreservedBytesMax`. */
 function isEvictable(state: UploadState): boolean {
   return state === 'unreserved' || state === 'waiting';
 }
@@ -112,8 +126,9 @@ export class UploadAccount implements Linked<UploadAccount> {
   #reservedBytes = 0;
   /** Bytes that must still arrive before the next tick, or the connection counts as stalled. */
   #dueBytes = 0;
-  /** Only an HTTP/2 connection has one. */
-  throttle: UploadThrottle | undefined;
+  #http2: Http2Control | undefined;
+  #isThrottled = false;
+  #isSuspended = false;
 
   constructor(budget: UploadBudget) {
     this.budget = budget;
@@ -121,13 +136,13 @@ export class UploadAccount implements Linked<UploadAccount> {
 
   /** Call once for an HTTP/2 connection. */
   enableThrottle(control: Http2Control): void {
-    this.throttle = new UploadThrottle(control);
+    this.#http2 = control;
   }
 
   /** Call when an HTTP/2 client has sent anything, which ends a suspension. */
   recordInput(): void {
-    if (this.throttle?.isSuspended !== true) return;
-    this.throttle.resume();
+    if (!this.#isSuspended) return;
+    this.#isSuspended = false;
     this.budget.contend(this);
   }
 
@@ -143,14 +158,14 @@ export class UploadAccount implements Linked<UploadAccount> {
 
   /** The upload that gets this account's next reservation. There is none while the account is suspended. */
   get nextUpload(): Upload | undefined {
-    if (this.#waiting.size === 0 || this.throttle?.isSuspended === true) return undefined;
+    if (this.#waiting.size === 0 || this.#isSuspended) return undefined;
     const [oldest] = this.#waiting;
     return oldest;
   }
 
   /** Whether a tick has nothing to do for this account. */
   get isIdle(): boolean {
-    return this.#waiting.size === 0 && this.#receiving.size === 0 && this.throttle?.isThrottled !== true;
+    return this.#waiting.size === 0 && this.#receiving.size === 0 && !this.#isThrottled;
   }
 
   /** Call after each change of an upload's state, with the change of its reservation. */
@@ -180,14 +195,27 @@ export class UploadAccount implements Linked<UploadAccount> {
   get hasStalled(): boolean {
     return this.#dueBytes > 0 && this.#receiving.size > 0;
   }
+
+  /** Suspends an HTTP/2 account that could otherwise get its next reservation at once. */
+  onStalled(): void {
+    if (this.#http2 === undefined || this.#waiting.size === 0) return;
+    this.#isSuspended = true;
+    this.#http2.probe();
+  }
+
+  setThrottled(isThrottled: boolean): void {
+    if (this.#http2 === undefined || this.#isThrottled === isThrottled) return;
+    this.#isThrottled = isThrottled;
+    this.#http2.setThrottled(isThrottled);
+  }
 }
 
 export class UploadBudget {
   readonly #limits: UploadLimits;
   #reservedBytes = 0;
-  #unreservedBytes = 0;
-  /** The uploads in the states `unreserved` and `waiting`. The one that has been silent the longest comes first. */
-  readonly #unreserved = new LinkedQueue<Upload>();
+  #evictableBytes = 0;
+  /** The upload that has been silent the longest comes first. */
+  readonly #evictable = new LinkedQueue<Upload>();
   /**
    * Accounts that want a reservation, in round-robin order. `#dispatch` drops one that cannot use its turn, and
    * `contend` adds it again when that may have changed.
@@ -204,8 +232,8 @@ export class UploadBudget {
     return this.#reservedBytes;
   }
 
-  get unreservedBytes(): number {
-    return this.#unreservedBytes;
+  get evictableBytes(): number {
+    return this.#evictableBytes;
   }
 
   account(): UploadAccount {
@@ -220,18 +248,17 @@ export class UploadBudget {
       // This includes the reservations that were just granted.
       account.expectProgress();
       // While other connections wait, the next large upload of this one would have to wait too.
-      if (account.waiting.size === 0 && this.#contenders.isEmpty) account.throttle?.setThrottled(false);
+      if (account.waiting.size === 0 && this.#contenders.isEmpty) account.setThrottled(false);
       if (account.isIdle) this.#active.delete(account);
     }
-    // The bytes of the uploads that have lost their reservations now count as unreserved.
+    // The bytes of the uploads that have lost their reservations are now evictable.
     this.#evict();
   }
 
   #revokeReservations(account: UploadAccount): void {
     for (const upload of account.receiving) this.#setState(upload, 'unreserved', 0);
-    // Without a waiting upload, it cannot get a reservation before its client sends more, and needs no suspension.
-    if (account.waiting.size > 0) account.throttle?.suspend();
-    if (account.nextUpload !== undefined) this.#contenders.add(account);
+    account.onStalled();
+    this.#enqueue(account);
   }
 
   // Called by `Upload` and `UploadAccount`
@@ -246,10 +273,10 @@ export class UploadBudget {
     if (sizeBytes > smallMessageBytesMax) account.recordProgress(addedBytes);
     if (state === 'reserved') return;
     upload.sizeBytes = sizeBytes;
-    this.#unreservedBytes += addedBytes;
+    this.#evictableBytes += addedBytes;
     // It has just been heard from, so it becomes the last to be evicted.
-    this.#unreserved.remove(upload);
-    this.#unreserved.add(upload);
+    this.#evictable.remove(upload);
+    this.#evictable.add(upload);
     if (state === 'unreserved' && sizeBytes > smallMessageBytesMax) this.#requestReservation(upload);
     this.#evict();
   }
@@ -270,16 +297,20 @@ export class UploadBudget {
 
   /** Lets the account's waiting uploads, if any, compete for reservations again, and grants those that fit. */
   contend(account: UploadAccount): void {
-    if (account.nextUpload !== undefined) this.#contenders.add(account);
+    this.#enqueue(account);
     this.#dispatch();
+  }
+
+  #enqueue(account: UploadAccount): void {
+    if (account.nextUpload !== undefined) this.#contenders.add(account);
   }
 
   #requestReservation(upload: Upload): void {
     const { account } = upload;
     this.#setState(upload, 'waiting', 0);
-    this.#contenders.add(account);
+    this.#enqueue(account);
     this.#dispatch(upload);
-    if (upload.isWaiting) account.throttle?.setThrottled(true);
+    if (upload.isWaiting) account.setThrottled(true);
   }
 
   /** Grants reservations in order until one does not fit. `newcomer` has not waited, so its listener is not called. */
@@ -296,7 +327,7 @@ export class UploadBudget {
       if (this.#reservedBytes + bytes > reservedBytesMax) return;
       // The account goes to the end of the line.
       this.#contenders.remove(account);
-      this.#contenders.add(account);
+      this.#enqueue(account);
       this.#setState(upload, 'reserved', bytes);
       if (upload !== newcomer) upload.listener.onReserved();
     }
@@ -306,11 +337,11 @@ export class UploadBudget {
   #setState(upload: Upload, state: UploadState, reservedBytes: number): void {
     const wasEvictable = isEvictable(upload.state);
     if (wasEvictable && !isEvictable(state)) {
-      this.#unreserved.remove(upload);
-      this.#unreservedBytes -= upload.bufferedBytes;
+      this.#evictable.remove(upload);
+      this.#evictableBytes -= upload.bufferedBytes;
     } else if (!wasEvictable && isEvictable(state)) {
-      this.#unreserved.add(upload);
-      this.#unreservedBytes += upload.bufferedBytes;
+      this.#evictable.add(upload);
+      this.#evictableBytes += upload.bufferedBytes;
     }
     const addedReservedBytes = reservedBytes - upload.reservedBytes;
     upload.state = state;
@@ -321,8 +352,8 @@ export class UploadBudget {
   }
 
   #evict(): void {
-    while (this.#unreservedBytes > this.#limits.unreservedBytesMax) {
-      const upload = this.#unreserved.first as Upload;
+    while (this.#evictableBytes > this.#limits.unreservedBytesMax) {
+      const upload = this.#evictable.first as Upload;
       this.release(upload);
       upload.listener.onEvicted();
     }

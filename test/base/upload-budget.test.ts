@@ -58,17 +58,18 @@ test.each([
 test('a queued request keeps its reservation after its call ends, and through ticks', () => {
   const { budget, events, start } = createBudget();
   const account = budget.account();
-  account.enableThrottle({ setThrottled() {}, probe() {} });
+  const throttles: boolean[] = [];
+  account.enableThrottle({ setThrottled: (isThrottled) => throttles.push(isThrottled), probe() {} });
   const queued = start(account, 'queued', 2 * mb);
   start(account, 'next');
   queued.complete();
   queued.keepWhileQueued();
   queued.release();
   for (let ticks = 0; ticks < 3; ticks++) budget.tick();
-  expect([events, account.throttle?.isThrottled]).toEqual([[], true]);
+  expect([events, throttles]).toEqual([[], [true]]);
   queued.releaseFromQueue();
   budget.tick();
-  expect([events, account.throttle?.isThrottled]).toEqual([['next continues'], false]);
+  expect([events, throttles]).toEqual([['next continues'], [true, false]]);
 });
 
 test('an upload that is still arriving is unaffected when an earlier request of its stream leaves the queue', () => {

@@ -57,7 +57,7 @@ export async function runConnection(protocol: 'http1' | 'http2', chunks: readonl
     await nextTurn();
   });
   if (bugs.length > 0) throw bugs.splice(0)[0];
-  assert.equal(uploads.budget.unreservedBytes, 0, 'a closed connection still holds incomplete requests');
+  assert.equal(uploads.budget.evictableBytes, 0, 'a closed connection still holds incomplete requests');
   if (protocol === 'http2') {
     assert.deepEqual([server.streamLimit.used, bufferedBytes()], [0, 0], 'a closed connection still holds resources');
   }

@@ -19,7 +19,7 @@ import {
   streamWindowBytes,
   throttledStreamWindowBytes,
 } from '../../base/limits.ts';
-import type { Http2Control } from '../../base/upload-throttle.ts';
+import type { Http2Control } from '../../base/upload-budget.ts';
 import type { ControlFrames } from './control-frames.ts';
 import { ConnectionError, errorCodes, settingIds } from './protocol.ts';
 import type { Stream } from './stream.ts';

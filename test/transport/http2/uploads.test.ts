@@ -205,7 +205,7 @@ class Simulation {
 
   expectNothingLeaked(): void {
     for (const link of this.links) link.server.connection.streams.abort();
-    expect([this.budget.reservedBytes, this.budget.unreservedBytes]).toEqual([0, 0]);
+    expect([this.budget.reservedBytes, this.budget.evictableBytes]).toEqual([0, 0]);
   }
 }
 
