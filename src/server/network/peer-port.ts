@@ -201,7 +201,7 @@ export async function openPeerPort(
 }
 
 function logRejection({ clusterFile }: MemberConfig, rejection: RejectionEvent, log: Logger): void {
-  const { who: rejectedSide, member, address, reason, text } = rejection;
+  const { rejectedSide, member, address, reason, text } = rejection;
   const fields = { address, reason, ...(member === undefined ? {} : { member }) };
   // With a cluster file, another member at the dialed address is no cause for a warning. Addresses change owners
   // whenever a member moves or is replaced.

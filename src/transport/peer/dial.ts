@@ -44,15 +44,15 @@ export interface PeerContext extends DialOptions {
 }
 
 /**
- * A rejection at one of a member's URLs. `who` is the rejected side. Some rejections, such as "you were removed", stop
- * this member, so an impostor must not be able to send them. They count only if `isAuthenticated`: they provably came
- * from the dialed member. A rejection after the handshake never is, but the next handshake repeats it if its cause
- * persists.
+ * A rejection at one of a member's URLs. Some, such as "you were removed", stop this member, so an impostor must not be
+ * able to send them. They count only if `isTrusted`: they carry a proof of the dialed member's secret, or this member
+ * needs none (`trustsUnprovenRejection`). A rejection after the handshake is never trusted, but the next handshake
+ * repeats it if its cause persists.
  */
 export interface DialRejection {
   readonly url: string;
-  readonly who: RejectionEvent['who'];
-  readonly isAuthenticated: boolean;
+  readonly rejectedSide: RejectionEvent['rejectedSide'];
+  readonly isTrusted: boolean;
   readonly rejection: Rejection;
 }
 
@@ -168,11 +168,11 @@ async function completeHandshake(
   localHello: Hello,
 ): Promise<DialResult> {
   const secrets = context.secrets();
-  const rejected = (who: DialRejection['who'], rejection: Rejection): DialResult => {
+  const rejected = (rejectedSide: DialRejection['rejectedSide'], rejection: Rejection): DialResult => {
     // With a cluster file, only members have certificates that pass the TLS handshake.
     const hasCertificate = context.local.hasClusterFile === true && url.startsWith('https:');
-    const isAuthenticated = who === 'us' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
-    return { type: 'rejected', who, isAuthenticated, url, rejection };
+    const isTrusted = rejectedSide === 'us' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
+    return { type: 'rejected', rejectedSide, isTrusted, url, rejection };
   };
   const frame = await channel.read();
   if (frame === undefined) return { type: 'failed', reason: channel.closeReason ?? 'closed' };
@@ -199,7 +199,7 @@ async function completeHandshake(
 }
 
 /**
- * Whether a rejection counts as authenticated without a proof of its sender's secret. With a cluster file, the TLS
+ * Whether a rejection is trusted without a proof of its sender's secret. With a cluster file, the TLS
  * certificate suffices. And a member that knows only its own secret trusts any responder (`isAuthenticRejection`).
  */
 export function trustsUnprovenRejection({ local, secrets }: PeerContext): boolean {

@@ -30,22 +30,12 @@ import { steadyClockMs } from './steady-clock.ts';
 import { backoffMs } from './timings.ts';
 
 /** A fast link would accept megabytes in one event loop iteration, and delay other work. This limits its refills. */
-const drainsPerIterationMax = 2;
+const refillsPerIterationMax = 2;
 
 /** For scheduling a microtask, which costs less than `process.nextTick`. */
 const resolved = Promise.resolve();
 
-type Dialed = Extract<DialResult, { type: 'open' }>;
-
-interface Connection {
-  readonly channel: Channel;
-  /** The member's handshake frame, with its release. */
-  readonly remoteHello: Hello;
-  /** Resolves when it has closed, and the link has handled that. */
-  readonly closed: Promise<void>;
-  /** Resolves when either side stops trusting the other's certificate. */
-  readonly mustMove: Promise<unknown>;
-}
+type Connection = Extract<DialResult, { type: 'open' }>;
 
 /** Totals since the link was created. */
 export interface LinkCounters {
@@ -77,16 +67,15 @@ export class Link {
   readonly #outbox = new Outbox();
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
-  /** Where messages are sent; undefined while the link is down. */
+  /** Undefined while the link is down. Only `#serve` changes it. */
   #connection: Connection | undefined;
   #isFlushPending = false;
-  /** True during step 2 of a move; see `#tryMove`. */
+  /** Step 2 of a move. */
   #isHoldingBack = false;
-  /** Drain events in this event loop iteration. */
-  #drains = 0;
+  #refillsInIteration = 0;
   #failures = 0;
   #connectionCount = 0;
-  /** Bytes sent on connections that have since closed. */
+  /** Bytes sent on earlier connections. */
   #earlierBytes = 0;
   #droppedMessages = 0;
   #rejection: string | undefined;
@@ -173,13 +162,15 @@ export class Link {
   /** Refills the socket, or leaves that to the next event loop iteration. */
   #onDrain(): void {
     if (this.#outbox.messages === 0) return;
-    if (this.#drains++ === 0) {
-      setImmediate(() => {
-        this.#drains = 0;
-        this.#flush();
-      });
-    }
-    if (this.#drains <= drainsPerIterationMax) this.#flush();
+    if (this.#refillsInIteration >= refillsPerIterationMax) return;
+    if (this.#refillsInIteration === 0) setImmediate(() => this.#onNextIteration());
+    this.#refillsInIteration++;
+    this.#flush();
+  }
+
+  #onNextIteration(): void {
+    this.#refillsInIteration = 0;
+    this.#flush();
   }
 
   #flush(): void {
@@ -187,6 +178,7 @@ export class Link {
     if (channel === undefined || this.#isHoldingBack) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
+    // The send window limits only bulk messages, so that urgent ones do not wait behind many of them.
     const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
     if (frames.length > 0) channel.send(frames);
   }
@@ -197,8 +189,7 @@ export class Link {
     while (!signal.aborted) {
       const result = await this.#dial();
       this.#rejection = result.type === 'rejected' ? result.rejection.text : undefined;
-      if (result.type === 'open') this.#adopt(result);
-      while (this.#connection !== undefined) await this.#waitUntilClosedOrMoved(this.#connection);
+      if (result.type === 'open') await this.#serve(result);
       this.#droppedMessages += this.#outbox.clear();
       if (!signal.aborted) await this.#backoff();
     }
@@ -219,17 +210,32 @@ export class Link {
     return result;
   }
 
-  /** Starts to send on a new connection. In a move it replaces the old one, and the link stays up. */
-  #adopt({ channel, url, remoteHello }: Dialed): void {
-    if (this.#stop.signal.aborted) {
-      channel.destroy('stopped');
-      return;
+  /** Sends on `first` and then on its successors, until one closes without a successor. */
+  async #serve(first: Connection): Promise<void> {
+    let next: Connection | undefined = first;
+    this.#connectedAtMs = performance.now();
+    while (next !== undefined && !this.#stop.signal.aborted) {
+      const channel: Channel = next.channel;
+      this.#connection = next;
+      const mustMove = this.#startSending(next);
+      const successor = this.#dialSuccessor(channel, mustMove);
+      next = await Promise.race([successor, channel.closed.then(() => undefined)]);
+      this.#connection = undefined;
+      this.#earlierBytes += channel.sentBytes;
+      if (next === undefined) {
+        this.#onDown();
+        // A move that is under way may still succeed.
+        next = await successor;
+        this.#connectedAtMs = performance.now();
+      }
     }
-    if (this.#connection === undefined) this.#connectedAtMs = performance.now();
-    else this.#retire(this.#connection.channel);
+    next?.channel.destroy('stopped');
+  }
+
+  /** Returns a promise that resolves when either side stops trusting the other's certificate. */
+  #startSending({ channel, url, remoteHello }: Connection): Promise<void> {
     const redial = Promise.withResolvers<void>();
-    const closed = channel.closed.then(() => this.#onClosed(channel));
-    this.#connection = { channel, remoteHello, closed, mustMove: Promise.race([channel.distrusted, redial.promise]) };
+    this.#isHoldingBack = false;
     this.#connectionCount++;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
     channel.onRoundTrip = this.#events.onRoundTrip;
@@ -238,22 +244,15 @@ export class Link {
     channel.consume((frame) => {
       if (frame.type === 'redial') return redial.resolve();
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
-      if (rejection !== undefined) this.#events.onRejected({ url, who: 'us', isAuthenticated: false, rejection });
+      if (rejection !== undefined) this.#events.onRejected({ url, rejectedSide: 'us', isTrusted: false, rejection });
       channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#events.onOpen();
     this.#flush();
+    return Promise.race([channel.distrusted, redial.promise]);
   }
 
-  /** Stops using the current connection, which has closed or is replaced. */
-  #retire(channel: Channel): void {
-    this.#earlierBytes += channel.sentBytes;
-    this.#connection = undefined;
-  }
-
-  #onClosed(channel: Channel): void {
-    if (this.#connection?.channel !== channel) return;
-    this.#retire(channel);
+  #onDown(): void {
     // The first queued message may be partly sent, and the next connection could not complete it. Those that a move has
     // held back are whole, and are kept for the successor.
     if (!this.#isHoldingBack) this.#droppedMessages += this.#outbox.clear();
@@ -262,37 +261,30 @@ export class Link {
     if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;
   }
 
-  async #waitUntilClosedOrMoved({ channel, closed, mustMove }: Connection): Promise<void> {
-    await Promise.race([closed, mustMove]);
-    // If it is still open, it must move.
-    while (channel.closeReason === undefined) {
-      if (await this.#tryMove(channel)) return;
-      if (channel.closeReason === undefined) await this.#backoff();
+  /** Dials from `mustMove` on, for as long as `old` is open. Returns undefined if `old` closes without a successor. */
+  async #dialSuccessor(old: Channel, mustMove: Promise<void>): Promise<Connection | undefined> {
+    await Promise.race([mustMove, old.closed]);
+    while (old.closeReason === undefined) {
+      const result = await this.#dial({ onAuthenticated: () => this.#finishSending(old) });
+      if (result.type === 'open') {
+        // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the
+        // acceptor would report the link as lost. So this only makes sure that it does not outlast its successor.
+        void result.channel.closed.then(() => old.destroy('replaced by a newer connection'));
+        return result;
+      }
+      this.#isHoldingBack = false;
+      this.#flush();
+      if (old.closeReason === undefined) await this.#backoff();
     }
-    await closed;
+    await old.closed;
+    return undefined;
   }
 
-  /** Dials a successor once, and returns whether it has opened. The attempt continues even if `old` closes. */
-  async #tryMove(old: Channel): Promise<boolean> {
-    const result = await this.#dial({
-      // When the handshake completes, the acceptor discards what it has not read from the old connection. So just
-      // before that, send all queued messages there, hold back new ones, and wait until all have been read.
-      onAuthenticated: () => {
-        if (old.closeReason === undefined) old.send(this.#outbox.take(Number.POSITIVE_INFINITY));
-        this.#isHoldingBack = true;
-        return old.delivered();
-      },
-    });
-    this.#isHoldingBack = false;
-    if (result.type !== 'open') {
-      this.#flush();
-      return false;
-    }
-    this.#adopt(result);
-    // The acceptor closes the old connection when it takes the new one. If this side closed it earlier, the acceptor
-    // would report the link as lost. So this only makes sure that it does not outlast its successor.
-    void result.channel.closed.then(() => old.destroy('replaced by a newer connection'));
-    return true;
+  /** The acceptor discards what it has not read from `old` when the handshake ends, so that waits for this promise. */
+  #finishSending(old: Channel): Promise<void> {
+    if (old.closeReason === undefined) old.send(this.#outbox.take(Number.POSITIVE_INFINITY));
+    this.#isHoldingBack = true;
+    return old.delivered();
   }
 
   /** The delay is reduced by a random share of up to half, so that members do not all dial at the same time. */

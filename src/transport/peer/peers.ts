@@ -135,9 +135,10 @@ export class Peers implements PeersPort {
       // `answerInquiry` is given if, and only if, this member runs with a cluster file.
       hasClusterFile: options.answerInquiry !== undefined,
       self: member,
-      // Set by `start`.
+      // In a handshake, boot 0 means that a member has not started. `start` replaces these three.
       boot: 0,
       token: 0n,
+      earlierTokens: undefined,
       get dataFormat() {
         return options.dataFormat?.() ?? baseDataFormat;
       },
@@ -168,7 +169,7 @@ export class Peers implements PeersPort {
       },
       onHandshakeFailed: (hello) => void this.#onHandshakeFailed(hello),
       onRejected: (address, peer, rejection) =>
-        this.#notifyRejected({ ...rejection, who: 'them', member: peer, address, fatal: false }),
+        this.#notifyRejected({ ...rejection, rejectedSide: 'them', member: peer, address, fatal: false }),
     };
   }
 
@@ -291,32 +292,6 @@ export class Peers implements PeersPort {
     this.#links.get(member)?.retryNow();
   }
 
-  /**
-   * This member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But
-   * all the addresses that it knows may be outdated. So when a peer with a newer member list has failed to connect
-   * here, this member dials that peer with a boot query, in order to get the rejection.
-   */
-  async #onHandshakeFailed({ member, url, membershipVersion }: Hello): Promise<void> {
-    const isPeerNewer = membershipVersion > this.#context.local.info.membershipVersion;
-    // The response to a boot query carries no proof of its sender, so asking is useless if this member requires one.
-    if (isPeerNewer && this.#hasStarted() && trustsUnprovenRejection(this.#context)) {
-      await this.askIfOutdated(member, url);
-    }
-  }
-
-  /** Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. */
-  async askIfOutdated(member: MemberId, url: string): Promise<void> {
-    if (this.#queriedMembers.has(member)) return;
-    this.#queriedMembers.add(member);
-    const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
-    const result = await dial(this.#context, peer, bootQuery, this.#stop.signal);
-    this.#queriedMembers.delete(member);
-    if (result.type === 'open') result.channel.destroy('not outdated');
-    else if (result.type === 'rejected' && isFinalReason(result.rejection.reason, this.#context.local.boot)) {
-      this.#onDialRejected(member, result);
-    }
-  }
-
   /** Fetches another member's status. Returns undefined if it does not respond in time. */
   async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
@@ -348,21 +323,47 @@ export class Peers implements PeersPort {
 
   /**
    * Reports a rejection of an outgoing connection. It is *final* if the peer gave a reason that must stop this member.
-   * But anything may respond at a member's address, so it is reported as `fatal` only if it is authenticated too (S9).
+   * But anything may respond at a member's address, so it is reported as `fatal` only if it is trusted too (S9).
    */
-  #onDialRejected(member: MemberId, { url, who, isAuthenticated, rejection }: DialRejection): void {
-    const isFinal = who === 'us' && isFinalReason(rejection.reason, this.#context.local.boot);
+  #onDialRejected(member: MemberId, { url, rejectedSide, isTrusted, rejection }: DialRejection): void {
+    const isFinal = rejectedSide === 'us' && isFinalReason(rejection.reason, this.#context.local.boot);
     const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
-    const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
-    this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
+    const text = isFinal && !isTrusted ? rejection.text + ignoredNote : rejection.text;
+    this.#notifyRejected({ ...rejection, text, rejectedSide, member, address: url, fatal: isFinal && isTrusted });
+  }
+
+  /**
+   * This member learns that it was removed, or runs on an old copy, only from a rejection when it dials (V15, S6). But
+   * all the addresses that it knows may be outdated. So when a peer with a newer member list has failed to connect
+   * here, this member dials that peer with a boot query, in order to get the rejection.
+   */
+  async #onHandshakeFailed({ member, url, membershipVersion }: Hello): Promise<void> {
+    const isPeerNewer = membershipVersion > this.#context.local.info.membershipVersion;
+    // The rejection of a boot query carries no proof, so asking is useless unless it is trusted without one.
+    if (isPeerNewer && this.#hasStarted() && trustsUnprovenRejection(this.#context)) {
+      await this.askIfOutdated(member, url);
+    }
+  }
+
+  /** Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. */
+  async askIfOutdated(member: MemberId, url: string): Promise<void> {
+    if (this.#queriedMembers.has(member)) return;
+    this.#queriedMembers.add(member);
+    const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
+    const result = await dial(this.#context, peer, bootQuery, this.#stop.signal);
+    this.#queriedMembers.delete(member);
+    if (result.type === 'open') result.channel.destroy('not outdated');
+    else if (result.type === 'rejected' && isFinalReason(result.rejection.reason, this.#context.local.boot)) {
+      this.#onDialRejected(member, result);
+    }
   }
 
   /** Rate-limits the reports. The key omits ports and unknown ids, which an unauthenticated peer can vary. */
   #notifyRejected(rejected: RejectionEvent): void {
-    const { who, member, address, reason, fatal } = rejected;
+    const { rejectedSide, member, address, reason, fatal } = rejected;
     const known = member !== undefined && this.#peers.endpoints.has(member) ? hex(member) : '';
     const host = address.slice(0, address.lastIndexOf(':'));
-    if (fatal || this.#logThrottle.tryAcquire([who, known, host, reason].join(' '))) {
+    if (fatal || this.#logThrottle.tryAcquire([rejectedSide, known, host, reason].join(' '))) {
       this.#options.events.onRejected(rejected);
     }
   }

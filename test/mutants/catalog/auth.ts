@@ -134,7 +134,7 @@ export const authMutants: readonly Mutant[] = [
   {
     id: 'U12',
     what: 'an unauthenticated peer can convince a member that it was removed',
-    edits: [edit('src/transport/peer/peers.ts', 'fatal: isFinal && isAuthenticated', 'fatal: isFinal')],
+    edits: [edit('src/transport/peer/peers.ts', 'fatal: isFinal && isTrusted', 'fatal: isFinal')],
     caughtBy: ['S9'],
     searches: ['scenario:forged-removal'],
   },

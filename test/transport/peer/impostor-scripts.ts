@@ -94,7 +94,7 @@ export async function forgedBoot(): Promise<void> {
     socket = connect({ host: '127.0.0.1', port });
     socket.on('error', () => undefined);
     socket.write(frame('hello', (writer) => writeHello(writer, hello)));
-    await until(() => recorded.length > 0 || rejections.some(({ who }) => who === 'them'));
+    await until(() => recorded.length > 0 || rejections.some(({ rejectedSide }) => rejectedSide === 'them'));
     if (recorded.length > 0) fail('S9', `the forged boot ${recorded[0]} was recorded, which locks out the real member`);
   } finally {
     socket?.destroy();

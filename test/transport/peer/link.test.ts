@@ -285,7 +285,7 @@ test('a new boot replaces a silent one, whose remaining bytes are not read', asy
   await until('second', () => b.receivedNumbers().includes(2));
   // The old process gets a fatal rejection.
   await until('fatal', () => a.rejections.some((event) => event.fatal));
-  expect(a.rejections.at(-1)).toMatchObject({ who: 'us', reason: 'emptyReturn', member: 2n });
+  expect(a.rejections.at(-1)).toMatchObject({ rejectedSide: 'us', reason: 'emptyReturn', member: 2n });
   expect(b.receivedNumbers()).toEqual([1, 2]);
 });
 

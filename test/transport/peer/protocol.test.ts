@@ -50,7 +50,10 @@ test.each([
   const dialer = new RawPeer(a.port).send(encodeFrame('hello', (to) => to.raw(hellos[old])));
   await dialer.whenClosed();
   const rejection = { reason: 'release', text: expect.stringContaining(`${cause} ${remedy}`) };
-  expect([dialer.rejection, ...a.rejections]).toMatchObject([rejection, { ...rejection, who: 'them', fatal: false }]);
+  expect([dialer.rejection, ...a.rejections]).toMatchObject([
+    rejection,
+    { ...rejection, rejectedSide: 'them', fatal: false },
+  ]);
 });
 
 test('an older member that is dialed is rejected, and gets neither secrets nor messages', async () => {
@@ -59,7 +62,7 @@ test('an older member that is dialed is rejected, and gets neither secrets nor m
   a.peers.start(1);
   a.sendNumber(2n, 1);
   await until('a rejection', () => a.rejections.length > 0);
-  expect(a.rejections[0]).toMatchObject({ who: 'them', member: 2n, text: expect.stringContaining(remedy) });
+  expect(a.rejections[0]).toMatchObject({ rejectedSide: 'them', member: 2n, text: expect.stringContaining(remedy) });
   await until('the link has the reason', () => a.outgoing(2n).rejection?.includes(remedy) === true);
   expect([a.outgoing(2n).up, old.frames, a.boots.recorded]).toEqual([false, [], []]);
 });

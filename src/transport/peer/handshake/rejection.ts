@@ -43,8 +43,7 @@ export interface Rejection {
 
 /** A rejected handshake, on either side, for the log. */
 export interface RejectionEvent extends Rejection {
-  /** The side that was rejected. */
-  readonly who: 'us' | 'them';
+  readonly rejectedSide: 'us' | 'them';
   /** Undefined if the dialer did not identify itself. */
   readonly member: MemberId | undefined;
   /** `host:port` of an incoming connection, or the peer's URL. */

@@ -129,7 +129,7 @@ test.each(matrix)('%s is rejected with a reason, and nothing after it is read', 
   await raw.whenClosed();
   expect(raw.rejection?.reason).toBe(reason);
   expect(raw.rejection?.text).toMatch(text);
-  expect(member.rejections.filter((event) => event.who === 'them' && event.reason === reason).length).toBe(1);
+  expect(member.rejections.filter((event) => event.rejectedSide === 'them' && event.reason === reason).length).toBe(1);
   expect(member.messages).toEqual([]);
   expect(member.lost).toEqual([]);
   expect(member.boots.recorded.length).toBe(recorded);
@@ -365,7 +365,7 @@ test.each(responses)('the dialer rejects a response %s', async (_, bytes, reason
   const member = await TestMember.listening(1n, peers, { boots });
   member.peers.start(1);
   await until('rejected', () => member.rejections.length > 0);
-  expect(member.rejections[0]).toMatchObject({ who: 'them', reason, fatal: false, member: 2n });
+  expect(member.rejections[0]).toMatchObject({ rejectedSide: 'them', reason, fatal: false, member: 2n });
   expect(member.outgoing(2n).up).toBe(false);
 });
 
@@ -379,7 +379,7 @@ test('a cluster id mismatch is not fatal: it is reported once, and the dialer re
   member.peers.start(1);
   await until('tried again', () => other.rejections.filter((event) => event.member === 1n).length >= 3);
   expect(member.rejections).toMatchObject([
-    { who: 'us', reason: 'clusterMismatch', fatal: false, member: 2n, address: other.address.url },
+    { rejectedSide: 'us', reason: 'clusterMismatch', fatal: false, member: 2n, address: other.address.url },
   ]);
   const [expected] = member.rejections;
   const ids = `member 1 is of cluster ${testCluster.toString(16)}, member 2 of cluster 5`;
