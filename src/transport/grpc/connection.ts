@@ -76,8 +76,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #isPrefaceDelayed = false;
   #prefaceSentMs: number;
   #lastStreamEndMs: number;
-  /** `shutdownIdle` has been called since the last stream ended. */
-  #isIdleHandled = false;
+  #wasShutDownIdle = false;
   /** Whether a request has arrived. */
   isUsed = false;
   /** The client is this project's Node.js library. */
@@ -170,10 +169,16 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   onRequest(stream: Stream, headers: RequestHeaders): void {
-    if (!this.isUsed) this.#isLibrary = headers.get('user-agent')?.startsWith(libraryUserAgent) === true;
-    this.isUsed = true;
+    if (!this.isUsed) this.#onFirstRequest(headers);
     this.#sendPreface();
     this.#host.onRequest(this, stream, headers);
+  }
+
+  #onFirstRequest(headers: RequestHeaders): void {
+    this.isUsed = true;
+    this.#isLibrary = headers.get('user-agent')?.startsWith(libraryUserAgent) === true;
+    // `shutdownIdle` may have set a timeout.
+    this.accepted.setTimeout(Number.POSITIVE_INFINITY);
   }
 
   addBacklog(bytes: number): void {
@@ -239,7 +244,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
    * open for a while, unless the client closes it.
    */
   #endSocket(): void {
-    this.accepted.onTimeout(() => this.destroy());
     this.accepted.setTimeout(grpcGoawayMsMax);
     this.#socket.end();
   }
@@ -298,27 +302,20 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   onIdle(): void {
     this.#lastStreamEndMs = performance.now();
-    this.#isIdleHandled = false;
   }
 
-  /** Whether `shutdownIdle` is due, because there has been no stream for `idleMs`. */
   needsIdleShutdown(nowMs: number, idleMs: number): boolean {
-    return !this.#isIdleHandled && this.http2.streams.count === 0 && nowMs - this.#lastStreamEndMs >= idleMs;
+    return !this.#wasShutDownIdle && this.http2.streams.count === 0 && nowMs - this.#lastStreamEndMs >= idleMs;
   }
 
   /**
-   * Sends GOAWAY on an idle connection, and destroys it shortly afterwards if it has never had a request. Any other
-   * client may only be paused, and send a request when it resumes, before it reads the GOAWAY. Such a connection stays
-   * open until the keepalive times out. If the client responds, `#endSocket` replaces this timeout.
+   * Sends GOAWAY, and does not wait long for a client that has never sent a request. Any other may only be paused, and
+   * send a request when it resumes, before it reads the GOAWAY. So it is left to the server's keepalive.
    */
   shutdownIdle(): void {
-    this.#isIdleHandled = true;
+    this.#wasShutDownIdle = true;
     this.http2.shutdown();
-    this.accepted.setTimeout(grpcGoawayMsMax);
-    this.accepted.onTimeout(() => {
-      if (this.isUsed) this.accepted.setTimeout(Number.POSITIVE_INFINITY);
-      else this.destroy();
-    });
+    if (!this.isUsed) this.accepted.setTimeout(grpcGoawayMsMax);
   }
 
   /** The final GOAWAY tells a client that resumes later which requests were not processed, so that it repeats them. */

@@ -2,12 +2,14 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
+import { grpcGoawayMsMax } from '../../../src/base/limits.ts';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
 import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
 import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
 import { SocketOutput } from '../../../src/transport/grpc/socket-output.ts';
 import { writerBytes } from '../../../src/transport/http2/connection.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
+import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
 import { emptySettings, headers, preface, settings, windowUpdate } from '../http2/client.ts';
@@ -24,6 +26,8 @@ class StuckSocket extends EventEmitter {
 
   resume(): void {}
 
+  end(): void {}
+
   destroy(): void {
     this.destroyed = true;
   }
@@ -35,35 +39,63 @@ class StuckSocket extends EventEmitter {
   }
 }
 
-test('stops writing when the send budget destroys its socket', () => {
-  const socket = new StuckSocket();
-  const streams: Stream[] = [];
-  const accepted = {
+/** Returns a connection whose client has opened one stream. */
+function connect(socket: StuckSocket, overrides: Partial<AcceptedConnection> = {}) {
+  const requests: [Stream, RequestHeaders][] = [];
+  const accepted: AcceptedConnection = {
     socket: socket as unknown as Socket,
     trackBufferedBytes() {},
     setTimeout() {},
     onTimeout() {},
     full: false,
     uploads: createUploadAccount(),
-    tryReserve: () => {
-      socket.destroy();
-      return true;
-    },
-  } satisfies AcceptedConnection;
+    tryReserve: () => true,
+    ...overrides,
+  };
   const host = {
     options: { streamsPerConnectionMax: 10 },
     streamLimit: new SharedLimit(100),
     requestSend() {},
     recordRead: () => true,
-    onRequest: (_: unknown, stream: Stream) => streams.push(stream),
+    onRequest: (_: unknown, ...request: [Stream, RequestHeaders]) => requests.push(request),
   } as unknown as GrpcHost;
   const connection = new GrpcConnection(accepted, host);
   connection.listen();
   const windows = [settings([4, large]), windowUpdate(0, large)];
   socket.emit('data', Buffer.concat([preface, emptySettings, ...windows, headers(1)]));
-  streams[0]?.sendMessage(Buffer.alloc(8 * writerBytes));
+  const [stream, requestHeaders] = requests[0] as [Stream, RequestHeaders];
+  return { connection, stream, requestHeaders };
+}
+
+test('stops writing when the send budget destroys its socket', () => {
+  const socket = new StuckSocket();
+  const { connection, stream } = connect(socket, {
+    tryReserve: () => {
+      socket.destroy();
+      return true;
+    },
+  });
+  stream.sendMessage(Buffer.alloc(8 * writerBytes));
   connection.send(new FrameWriter(writerBytes));
   expect([socket.destroyed, socket.writesAfterDestroy]).toEqual([true, 0]);
+});
+
+test('an idle timeout keeps the deadline of a connection that has ended', () => {
+  let timeoutMs = Number.POSITIVE_INFINITY;
+  let onTimeout: (() => void) | undefined;
+  const { connection } = connect(new StuckSocket(), {
+    setTimeout(ms) {
+      timeoutMs = ms;
+    },
+    onTimeout(callback) {
+      onTimeout = callback;
+    },
+  });
+  connection.closeUnresponsive();
+  connection.send(new FrameWriter(writerBytes));
+  connection.shutdownIdle();
+  onTimeout?.();
+  expect(timeoutMs).toBe(grpcGoawayMsMax);
 });
 
 test('a write buffer counts only until the socket has been empty', () => {
