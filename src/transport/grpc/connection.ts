@@ -185,9 +185,9 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.http2.streams.receiveWindows.addBacklog(bytes);
   }
 
-  /** Called during `send`. The reset waits until that has passed the response's last frames to the socket. */
-  onLingering(): void {
-    setImmediate(() => this.http2.streams.resetLingering());
+  /** Stops the client from sending the rest, once the current `send` has passed the response to the socket. */
+  onResponseEndedBeforeRequest(): void {
+    setImmediate(() => this.http2.streams.resetUnfinishedRequests());
   }
 
   // The send budget. Nothing is released explicitly: when the charges reach a limit, it calls `#countBufferedBytes`.
@@ -202,7 +202,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
-  /** This memory cannot be refused. If it does not fit, the budget has just counted it with all the rest. */
+  /** A refusal is harmless: the budget refuses only after `#countBufferedBytes`, which includes these bytes. */
   #chargeMemoryInUse(bytes: number): void {
     if (bytes > 0) this.accepted.tryReserve(bytes);
   }

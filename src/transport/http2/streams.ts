@@ -28,10 +28,10 @@ export interface ConnectionHost {
   /** There is something to send. */
   requestSend(): void;
   /**
-   * A stream *lingers*: its response has ended before its request. The host must call `resetLingering` shortly
-   * afterwards, which stops the client from sending (§8.1), unless the request has ended by then.
+   * The host must call `resetUnfinishedRequests` shortly afterwards, which stops the client from sending (§8.1), unless
+   * the request has ended by then.
    */
-  onLingering(): void;
+  onResponseEndedBeforeRequest(): void;
   /** The last stream has ended. */
   onIdle(): void;
 }
@@ -55,7 +55,7 @@ export class Streams implements StreamOwner {
   readonly receiveWindows: ReceiveWindows;
   #state: State = 'open';
   /** Streams whose response has ended while the client is still sending. */
-  readonly #lingering: Stream[] = [];
+  readonly #unfinishedRequests: Stream[] = [];
   /** The highest id that the client has used, and the highest that the server has processed. */
   #lastUsedId = 0;
   lastProcessedId = 0;
@@ -246,13 +246,13 @@ export class Streams implements StreamOwner {
 
   onResponseEnd(stream: Stream): void {
     if (stream.remoteEnded) this.#remove(stream, 'completed');
-    else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
+    else if (this.#unfinishedRequests.push(stream) === 1) this.#host.onResponseEndedBeforeRequest();
   }
 
   // Resets
 
-  resetLingering(): void {
-    if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
+  resetUnfinishedRequests(): void {
+    if (!this.ended) for (const stream of this.#unfinishedRequests.splice(0)) stream.reset(errorCodes.noError);
   }
 
   /** Resets a stream for a reason of the server's own. */

@@ -132,7 +132,7 @@ export class Http2Client implements ConnectionHost {
   requestSend(): void {
     this.sendRequests++;
   }
-  onLingering(): void {
+  onResponseEndedBeforeRequest(): void {
     this.lingerCount++;
   }
   onIdle(): void {

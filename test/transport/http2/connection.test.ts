@@ -159,7 +159,7 @@ describe('requests', () => {
     expect([client.lingerCount, client.connection.streams.count]).toEqual([1, 1]);
     client.send(data(1, Buffer.from('more')));
     expect(lastCall(client).requestBody.toString()).toBe('a');
-    client.connection.streams.resetLingering();
+    client.connection.streams.resetUnfinishedRequests();
     client.receive();
     expect(client.resets).toEqual([[1, codes.none]]);
     client.send(data(1, Buffer.from('late'), true), reset(1));
@@ -172,7 +172,7 @@ describe('requests', () => {
     lastCall(client).stream.end(ok);
     client.receive();
     client.send(data(1, Buffer.alloc(0), true));
-    client.connection.streams.resetLingering();
+    client.connection.streams.resetUnfinishedRequests();
     client.receive();
     expect(client.resets).toEqual([]);
   });
@@ -819,7 +819,7 @@ describe('limits', () => {
     client.onCall = ({ stream }) => stream.reject(405);
     for (let id = 1; id < 2 * streams; id += 2) client.connection.read(headers(id), client.nowMs);
     client.receive();
-    client.connection.streams.resetLingering();
+    client.connection.streams.resetUnfinishedRequests();
     client.receive();
     expect(client.resets.length).toBe(streams);
     expect([client.connection.ended, client.connection.streams.count]).toEqual([false, 0]);
@@ -890,7 +890,7 @@ test('30,000 random frames cause no exception or leak', {
         i = end;
         if (random.chance(0.5)) client.receive();
       }
-      if (random.chance(0.1)) client.connection.streams.resetLingering();
+      if (random.chance(0.1)) client.connection.streams.resetUnfinishedRequests();
     }
     responses += client.received.filter(({ type }) => type === 1).length;
     if (client.connection.ended) ended++;

@@ -21,7 +21,7 @@ function connection(): { readonly streams: Streams; respond(id: number, bytes: n
       last = stream;
     },
     requestSend() {},
-    onLingering() {},
+    onResponseEndedBeforeRequest() {},
     onIdle() {},
   };
   const account = new SharedLimit(1_000).account('one');
