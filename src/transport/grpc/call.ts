@@ -223,14 +223,20 @@ export class Call implements RpcContext, Reply, ResponseTarget, StreamHandler, D
     if (this.isMidMessage) {
       // A status after half a message would look like a server bug to the client, so the stream is reset instead. The
       // code ENHANCE_YOUR_CALM keeps a client from retrying.
-      this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
+      this.#reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
     } else if (error instanceof TryAnotherMember && this.connection.tryRedirect()) {
       // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
-      this.#stream.reset(errorCodes.refusedStream);
+      this.#reset(errorCodes.refusedStream);
     } else {
       this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
     }
     this.#markEnded(error);
+  }
+
+  /** The reset would call `onAbort`, which would end the RPC without its error. */
+  #reset(code: number): void {
+    this.#stream.handler = undefined;
+    this.#stream.reset(code);
   }
 
   /** Fails with one of the transport's standard errors. */
@@ -238,7 +244,6 @@ export class Call implements RpcContext, Reply, ResponseTarget, StreamHandler, D
     this.fail(this.connection.options.errors.named(name));
   }
 
-  /** Resetting the stream calls `onAbort`, so `fail` may get here twice. */
   #markEnded(reason?: RpcError): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

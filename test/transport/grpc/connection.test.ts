@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { grpcGoawayMsMax } from '../../../src/base/limits.ts';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
+import { Call } from '../../../src/transport/grpc/call.ts';
 import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
 import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
 import { SocketOutput } from '../../../src/transport/grpc/socket-output.ts';
@@ -11,6 +12,7 @@ import { writerBytes } from '../../../src/transport/http2/connection.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';
+import { RpcError } from '../../../src/transport/rpc/status.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
 import { emptySettings, headers, preface, settings, windowUpdate } from '../http2/client.ts';
 
@@ -96,6 +98,17 @@ test('an idle timeout keeps the deadline of a connection that has ended', () => 
   connection.shutdownIdle();
   onTimeout?.();
   expect(timeoutMs).toBe(grpcGoawayMsMax);
+});
+
+test('a call that fails in the middle of a message ends with its error', () => {
+  const { connection, stream, requestHeaders } = connect(new StuckSocket());
+  const call = new Call(stream, requestHeaders, connection);
+  stream.handler = call;
+  const { signal } = call;
+  const error = new RpcError('DeadlineExceeded', 'too late');
+  call.isMidMessage = true;
+  call.fail(error);
+  expect(signal.reason).toBe(error);
 });
 
 test('a write buffer counts only until the socket has been empty', () => {
