@@ -165,7 +165,9 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   /** Returns grpc-go's error for an unknown method. */
   #unknownMethodError(path: string): RpcError {
     const [service, name] = splitMethodName(path);
-    if (!/^\/?.*\//.test(path)) return new RpcError('Unimplemented', `malformed method name: ${JSON.stringify(path)}`);
+    if (path.lastIndexOf('/') <= 0) {
+      return new RpcError('Unimplemented', `malformed method name: ${JSON.stringify(path)}`);
+    }
     if (!this.#services.has(service)) return new RpcError('Unimplemented', `unknown service ${service}`);
     return new RpcError('Unimplemented', `unknown method ${name} for service ${service}`);
   }

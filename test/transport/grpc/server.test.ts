@@ -205,6 +205,14 @@ const call = (
     send(0);
   });
 
+test('a path without a service is a malformed method name, as in grpc-go', async () => {
+  const { port } = await serve();
+  expect(await call(session(port), '/echo', [])).toMatchObject({
+    status: '12',
+    text: 'malformed method name: "/echo"',
+  });
+});
+
 test('echoes correctly with random windows, table sizes, headers, messages and splits', async () => {
   const seed = 20_261_125;
   const random = new Prng(seed, 'echo');
