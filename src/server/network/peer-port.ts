@@ -13,7 +13,7 @@ import type { Input } from '../../core/node/input.ts';
 import { type Membership, membershipVersion } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
-import { supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
+import { fileSystemError, supersededRemedy, withoutAdvice } from '../../storage/datadir/error.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import type { PeerAddress } from '../../transport/peer/address.ts';
@@ -50,7 +50,7 @@ export interface PeerPortHost {
   onRemoved(reason: string): void;
   /** Called when a peer rejects the data of a member with a cluster file, which can enroll again. */
   onOutdated(): void;
-  /** Called when a peer rejects the data of any other member. */
+  /** Called when a peer rejects the data of any other member, or the data cannot be marked as rejected. */
   fatal(error: Error): void;
 }
 
@@ -211,13 +211,9 @@ function logRejection({ clusterFile }: MemberConfig, rejection: RejectionEvent, 
 
 /**
  * A peer has said that this member was removed, or runs on outdated data. Marks the data as unusable, so that it is not
- * started again, and stops the member. The attempt to mark it has three outcomes:
- * - `marked`: the mark is on disk.
- * - `takenOver`: file locks do not work here, and another process has started from this directory. The peers know its
- *   later boot, which makes this process look outdated. The data is good and belongs to that process, so it is left.
- * - `failed`: `disownMember` has thrown. The member is stopped all the same, and the error then passes to the caller.
+ * started again, and stops the member.
  */
-function onDataRejected(
+export function onDataRejected(
   { dataDir, clusterFile }: MemberConfig,
   rejection: RejectionEvent,
   booted?: BootResources,
@@ -225,16 +221,22 @@ function onDataRejected(
 ): void {
   const isRemoved = rejection.reason === 'removed';
   const text = withoutAdvice(rejection.text);
-  const cause = isRemoved ? 'removed' : 'stale';
-  let outcome: 'marked' | 'takenOver' | 'failed' = 'failed';
+  const rejected = new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`);
+  let isMarked: boolean;
   try {
-    outcome = disownMember(dataPaths(dataDir), text, booted?.storage.identity, cause) ? 'marked' : 'takenOver';
-  } finally {
-    const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
-    if (outcome === 'takenOver') host?.fatal(new StartupError(takeoverMessage));
-    else if (isRemoved) host?.onRemoved(text);
-    // The member enrolls again, but only if the mark was written. Otherwise it would restart from the same data.
-    else if (clusterFile !== undefined && outcome === 'marked') host?.onOutdated();
-    else host?.fatal(new StartupError(`a peer rejected this member: ${text}; ${supersededRemedy}`));
+    isMarked = disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
+  } catch (error) {
+    // Without the mark, the member would enroll again from the same data, so it exits.
+    const action = 'record that this member was removed from its cluster';
+    host?.fatal(isRemoved ? fileSystemError(dataDir, action, error) : rejected);
+    return;
   }
+  if (!isMarked) {
+    // File locks do not work here, and another process has started from this directory. The peers know its later boot,
+    // which makes this process look outdated. The data is good and belongs to that process.
+    const message = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
+    host?.fatal(new StartupError(message));
+  } else if (isRemoved) host?.onRemoved(text);
+  else if (clusterFile !== undefined) host?.onOutdated();
+  else host?.fatal(rejected);
 }
