@@ -112,7 +112,7 @@ export class CatchUp {
   onSnapshotData(): void {
     if (this.#member.suspendReason === 'corrupt' || this.#state === 'outOfSpace') return;
     this.begin();
-    this.#recordContact();
+    this.#applyFollowerLimits({ hasContact: true });
   }
 
   /** Call several times per election timeout. */
@@ -135,7 +135,8 @@ export class CatchUp {
         break;
       case 'checking':
       case 'behind':
-        this.#applyTimeLimits();
+        if (this.#member.status().isLeader) this.#applyLeaderLimit();
+        else this.#applyFollowerLimits({ hasContact: this.#hasLeaderContact() });
         if (this.isInProgress) this.#requestBarrier();
         break;
       case 'servingAsLeader':
@@ -162,43 +163,38 @@ export class CatchUp {
     this.#requestBarrier();
   }
 
-  /** Decides how long requests wait for a barrier, and whether they are then served or refused. */
-  #applyTimeLimits(): void {
-    if (this.#member.status().isLeader) {
-      this.#lastContactMs = this.#member.clock.nowMs();
-      if (this.#state === 'behind') this.#enter('checking');
-      else if (this.#hasPassed(timeoutsMax.leading, this.#stateSinceMs)) this.#enter('servingAsLeader');
-    } else if (this.#classifyLeaderLink() !== 'absent') this.#recordContact();
-    else if (this.#hasPassed(timeoutsMax.leaderless, this.#lastContactMs)) this.#enter('isolated');
+  /** A leader lets requests wait, and serves them after `timeoutsMax.leading`. */
+  #applyLeaderLimit(): void {
+    this.#lastContactMs = this.#member.clock.nowMs();
+    if (this.#state === 'behind') this.#enter('checking');
+    else if (this.#hasPassed(timeoutsMax.leading, this.#stateSinceMs)) this.#enter('servingAsLeader');
   }
 
-  #recordContact(): void {
-    this.#lastContactMs = this.#member.clock.nowMs();
-    this.#firstContactMs ??= this.#lastContactMs;
-    if (this.#hasPassed(timeoutsMax.checking, this.#firstContactMs)) this.#enter('behind');
+  /** A follower lets requests wait briefly. It then refuses them if another member leads, and otherwise serves them. */
+  #applyFollowerLimits({ hasContact }: { readonly hasContact: boolean }): void {
+    if (hasContact) {
+      this.#lastContactMs = this.#member.clock.nowMs();
+      this.#firstContactMs ??= this.#lastContactMs;
+      if (this.#hasPassed(timeoutsMax.checking, this.#firstContactMs)) this.#enter('behind');
+    } else if (this.#hasPassed(timeoutsMax.leaderless, this.#lastContactMs)) this.#enter('isolated');
+  }
+
+  /** Whether there is a leader that receives this member's messages. */
+  #hasLeaderContact(): boolean {
+    const { leader } = this.#member.status();
+    return leader !== NO_MEMBER && !this.#hasProblem(leader, 'one_way_link');
   }
 
   #canReceiveLog(): boolean {
     const { leader, isLeader } = this.#member.status();
     if (!this.#member.isCutOff) return leader !== NO_MEMBER;
-    // A follower with a slow link counts as cut off even while it receives the log. A leader that is cut off has
-    // nobody to catch up with.
-    return !isLeader && this.#classifyLeaderLink() === 'working';
+    // A follower with a slow link counts as cut off even while it receives the log, so the cause decides.
+    if (isLeader || !this.#hasLeaderContact()) return false;
+    return !this.#hasProblem(leader, 'unreachable') && !this.#hasProblem(this.#member.header().memberId, 'hung_disk');
   }
 
-  /**
-   * - `working`: the log arrives, though perhaps slowly. An isolated member starts to catch up.
-   * - `absent`: there is no leader, or it does not receive this member's messages. A member stops catching up.
-   * - `doubtful`: this member's disk hangs, or the leader's health reports do not arrive. It may not get the log, so it
-   *   does not start. But it knows a leader, under which others can serve its clients, so it does not stop either.
-   */
-  #classifyLeaderLink(): 'working' | 'absent' | 'doubtful' {
-    const { leader } = this.#member.status();
-    const problems = this.#member.problems();
-    const has = (member: MemberId, kind: Problem['kind']): boolean =>
-      problems.some((problem) => problem.member === member && problem.kind === kind);
-    if (leader === NO_MEMBER || has(leader, 'one_way_link')) return 'absent';
-    return has(leader, 'unreachable') || has(this.#member.header().memberId, 'hung_disk') ? 'doubtful' : 'working';
+  #hasProblem(member: MemberId, kind: Problem['kind']): boolean {
+    return this.#member.problems().some((problem) => problem.member === member && problem.kind === kind);
   }
 
   /**

@@ -130,7 +130,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     id: 'Y10',
     what: 'a Lock call keeps waiting on a member that is cut off',
-    edits: [edit(acquireCall, "if (this.#stopReason === 'memberLags') throw rpcError('memberLags');", '')],
+    edits: [edit(acquireCall, "if (this.#memberLags) throw rpcError('memberLags');", '')],
     caughtBy: ['V14'],
     searches: ['scenario:locks-on-isolated-member'],
   },

@@ -29,8 +29,8 @@ export class BodyUpload implements UploadListener {
     this.onEvicted = options.onEvicted;
   }
 
-  /** Reports the buffered bytes of an incomplete value. A large one of unknown size counts as the largest possible. */
-  update(bufferedBytes: number): void {
+  /** Reserves memory for an incomplete value. A large one of unknown size counts as the largest possible. */
+  reserve(bufferedBytes: number): void {
     if (bufferedBytes === 0 || bufferedBytes === this.#upload?.bufferedBytes) return;
     const account = this.#connections.getUploadAccount(this.#request);
     if (account === undefined) return;
@@ -40,9 +40,19 @@ export class BodyUpload implements UploadListener {
     this.#apply();
   }
 
-  /** The value has arrived. Call `release` after passing it on. */
-  complete(): void {
+  /** Suspends the request timeout. A single request keeps its reservation, as it may have to wait for admission. */
+  onInvoked(): void {
     this.#upload?.complete();
+    this.#isRunning = true;
+    this.#apply();
+  }
+
+  /** Reads and drops what the client still sends, or its connection would stall. The request timeout limits that. */
+  onCallEnded(): void {
+    this.release();
+    this.#isPaused = false;
+    this.#isRunning = false;
+    this.#apply();
   }
 
   /** The request has entered or left the admission queue. Leaving it releases the upload. */
@@ -51,7 +61,7 @@ export class BodyUpload implements UploadListener {
     else this.#upload?.releaseFromQueue();
   }
 
-  /** Ends the upload of the current value. */
+  /** Frees the reservation of the current value. That of a queued request stays until it leaves the queue. */
   release(): void {
     this.#upload?.release();
     if (this.#upload?.state === 'released') this.#upload = undefined;
@@ -61,12 +71,6 @@ export class BodyUpload implements UploadListener {
   /** Pauses or resumes reading for the method's sake. */
   setPaused(isPaused: boolean): void {
     this.#isPaused = isPaused;
-    this.#apply();
-  }
-
-  /** The request timeout is suspended while the method runs, as it is while an upload waits. */
-  setRunning(isRunning: boolean): void {
-    this.#isRunning = isRunning;
     this.#apply();
   }
 

@@ -4,13 +4,7 @@
  * runs. Error texts match etcd's and gRPC's.
  *
  * Three objects serve a request. `JsonBody` splits the body into JSON values. `HttpCall` is both the method's context
- * and its `Outgoing`, and so is passed to it twice. `call.upload` (body-upload.ts) controls the reading of the body:
- *
- *     update(bytes)    reserves memory for a large value of which a part has arrived, and pauses until it has that
- *     complete()       keeps the reservation for a single request, which may now wait for admission
- *     release()        frees the reservation, or does so later if the request waits for admission
- *     setRunning(on)   suspends the request timeout
- *     setPaused(on)    stops reading for a method that is busy
+ * and its `Outgoing`, and so is passed to it twice. `call.upload` reserves memory for a value while it arrives.
  */
 
 import { assert, unreachable } from '../../../base/assert.ts';
@@ -93,10 +87,7 @@ export class JsonApi {
     const body = new JsonBody(this.#callOptions.valueBytesMax);
     call.signal.addEventListener('abort', () => {
       body.close();
-      call.upload.release();
-      // Reads and drops what the client still sends, or its connection would stall. The request timeout limits that.
-      call.upload.setPaused(false);
-      call.upload.setRunning(false);
+      call.upload.onCallEnded();
     });
     // An invalid or expired `grpc-timeout` header has already ended the call.
     if (call.hasEnded) request.resume();
@@ -112,8 +103,7 @@ export class JsonApi {
       if (next === undefined || next.type === 'more') return;
       isInvoked = true;
       body.close();
-      call.upload.complete();
-      call.upload.setRunning(true);
+      call.upload.onInvoked();
       try {
         this.#invoke(method, call, toProtobuf(call.route, next, 'InvalidArgument'));
       } catch (error) {
@@ -125,7 +115,7 @@ export class JsonApi {
       body.push(chunk);
       tryInvoke({ isBodyComplete: false });
       // After the invocation, `body` is closed and has no bytes, so this reserves nothing.
-      call.upload.update(body.partialBytes);
+      call.upload.reserve(body.partialBytes);
     });
     call.request.on('end', () => tryInvoke({ isBodyComplete: true }));
   }
@@ -172,12 +162,11 @@ class BidiInput {
   readonly #call: HttpCall;
   readonly #body: JsonBody;
   readonly #options: JsonApiOptions;
-  /** Undefined until the method is invoked: it calls `listen` before it returns, unless it ends the call. */
   #sink: Sink | undefined;
+  #isInvoked = false;
   /** The method takes no values at the moment. */
   #isPaused = false;
   #isBodyComplete = false;
-  /** No further value is passed on. */
   #isInputClosed = false;
 
   constructor(method: BidiStream, call: HttpCall, body: JsonBody, options: JsonApiOptions) {
@@ -198,19 +187,23 @@ class BidiInput {
     });
   }
 
+  #acceptsInput(): boolean {
+    return !this.#isInputClosed && !this.#call.hasEnded;
+  }
+
   #deliverValues(): void {
     const call = this.#call;
     if (call.hasEnded) return;
     try {
-      while (!this.#isPaused && !this.#isInputClosed && !call.hasEnded) {
+      while (this.#acceptsInput() && !this.#isPaused) {
         const next = this.#body.next(this.#isBodyComplete);
         if (next.type === 'more') break;
         call.upload.release();
         this.#deliver(next);
       }
-      call.upload.update(this.#body.partialBytes);
+      call.upload.reserve(this.#body.partialBytes);
       // Values would pile up while the method is paused, so reading stops. After the end, input is read and dropped.
-      call.upload.setPaused(this.#isPaused && !this.#isInputClosed && !call.hasEnded);
+      call.upload.setPaused(this.#acceptsInput() && this.#isPaused);
     } catch (error) {
       call.fail(toRpcError(error, this.#options.onBug));
     }
@@ -218,7 +211,7 @@ class BidiInput {
 
   /** The method is invoked with the first valid value, or at the end of an empty body. */
   #deliver(next: Parsed): void {
-    const isFirst = this.#sink === undefined;
+    const isFirst = !this.#isInvoked;
     if (next.type === 'empty') {
       if (isFirst) this.#invoke();
       this.#closeInput();
@@ -242,7 +235,8 @@ class BidiInput {
   }
 
   #invoke(): void {
-    this.#call.upload.setRunning(true);
+    this.#isInvoked = true;
+    this.#call.upload.onInvoked();
     const incoming: Incoming = {
       listen: (sink) => (this.#sink = sink),
       pause: () => (this.#isPaused = true),

@@ -94,48 +94,34 @@ export function kvService(api: Api): ServiceMethods {
     const header = headers.field(state.revision).bytes;
     return encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count);
   };
-  /** Validates and converts a txn. `flat` has its top level decoded; any nested txns are decoded here, in steps. */
+  /**
+   * Validates and converts a txn, of which `flat` has only the top level decoded. A simple txn is parsed at once, so
+   * that a put that follows it on the connection does not overtake it. Any other is parsed in steps.
+   */
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
     if (!isSimpleTxn(flat)) return runRequestSteps(member, parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return classifyTxn(toFlatTxn(flat), flat);
   };
-  /** Runs a txn as a read if it changes nothing. Otherwise proposes it, together with the grants of `leases`. */
-  const runTxn = async (
-    parsed: MaybePromise<ParsedTxn>,
-    leases: readonly NewLease[],
-    ctx: CallContext,
-    requestBytes: number,
-  ): Promise<UnaryResponse> => {
-    // A short txn is proposed synchronously, so that a put that follows it on the connection does not overtake it.
-    const { txn, readOnly, serializable, withClocks } = parsed instanceof Promise ? await parsed : parsed;
-    if (readOnly) {
-      // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write
-      // queue.
-      ctx.permit?.release('unused');
-      const read = await whenReadable(member, ctx, serializable, () =>
-        readInSteps<TxnResult>(api, ctx, (state) => {
-          throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
-          return state.openTxn(txn);
-        }),
-      );
-      if (!withClocks) return respond(read, ctx);
-      // The client has asked for the members' clocks, which come with the latest recovery. Protobuf fields may have any
-      // order, so these are appended to the encoded header.
-      const clocks = wire.TxnResponse.encode({
-        clocksMs: member.clocksMs().map(Math.round),
-        recoveryRevision: member.state.scalars.get('recoveryRevision'),
-        recoveryTimeMs: member.state.scalars.get('recoveryTimeMs'),
-      });
-      return respond(read, ctx, Buffer.concat([headers.field(read.revision).bytes, clocks]));
-    }
-    const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
-    const command =
-      requestBytes < largeTxnBytes
-        ? leasedTxn
-        : await runRequestSteps(member, prepareLargeTxn(leasedTxn, member.state), ctx);
-    return runWrite(command, ctx, requestBytes);
+  const readTxn = async ({ txn, serializable, withClocks }: ParsedTxn, ctx: CallContext): Promise<UnaryResponse> => {
+    // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write queue.
+    ctx.permit?.release('unused');
+    const read = await whenReadable(member, ctx, serializable, () =>
+      readInSteps<TxnResult>(api, ctx, (state) => {
+        throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
+        return state.openTxn(txn);
+      }),
+    );
+    if (!withClocks) return respond(read, ctx);
+    // Protobuf fields may have any order, so the clocks are appended to the encoded header.
+    return respond(read, ctx, Buffer.concat([headers.field(read.revision).bytes, encodeClocks(member)]));
   };
+  const writeTxn = async (txn: Txn, ctx: CallContext, requestBytes: number): Promise<UnaryResponse> => {
+    if (requestBytes < largeTxnBytes) return runWrite(txn, ctx, requestBytes);
+    return runWrite(await runRequestSteps(member, prepareLargeTxn(txn, member.state), ctx), ctx, requestBytes);
+  };
+  const runTxn = (parsed: ParsedTxn, ctx: CallContext, requestBytes: number): Promise<UnaryResponse> =>
+    parsed.readOnly ? readTxn(parsed, ctx) : writeTxn(parsed.txn, ctx, requestBytes);
   return {
     '/etcdserverpb.KV/Range': encodedUnary(wire.RangeRequest, (message, ctx) => {
       checkRange(message);
@@ -156,9 +142,11 @@ export function kvService(api: Api): ServiceMethods {
       checkDeleteRange(message);
       return runWrite(toDeleteRange(message), ctx, requestBytes);
     }),
-    '/etcdserverpb.KV/Txn': encodedUnary(flatTxnRequest, (flat, ctx, requestBytes) =>
-      runTxn(parseTxn(flat, ctx), [], ctx, requestBytes),
-    ),
+    '/etcdserverpb.KV/Txn': encodedUnary(flatTxnRequest, (flat, ctx, requestBytes) => {
+      const parsing = parseTxn(flat, ctx);
+      if (parsing instanceof Promise) return parsing.then((parsed) => runTxn(parsed, ctx, requestBytes));
+      return runTxn(parsing, ctx, requestBytes);
+    }),
     '/leasehold.v1.KV/Txn': encodedUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
       if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
       const newLeases = leases.map(({ id, ttlMs }) => ({
@@ -166,16 +154,12 @@ export function kvService(api: Api): ServiceMethods {
         ttlMs: Math.max(toNumber(ttlMs), member.options.minTtlMs),
       }));
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
-      const parsed = parseTxn(flatTxnRequest.decode(txn), ctx);
-      const response = await runTxn(parsed, newLeases, ctx, requestBytes);
-      // A read grants nothing, and is not rejected if it names the lease of another client.
-      if (!shortcut || (parsed instanceof Promise ? await parsed : parsed).readOnly) return response;
-      // LeaseGrant records its client for Lease/Explain, so a shortcut does that too, for each lease that now exists.
-      for (const { id } of newLeases) {
-        if (member.state.lessor.slotOf(id) >= 0) {
-          member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
-        }
-      }
+      const parsing = parseTxn(flatTxnRequest.decode(txn), ctx);
+      const parsed = parsing instanceof Promise ? await parsing : parsing;
+      if (parsed.readOnly) return await readTxn(parsed, ctx);
+      const command = newLeases.length === 0 ? parsed.txn : withLeases(parsed.txn, newLeases);
+      const response = await writeTxn(command, ctx, requestBytes);
+      if (shortcut) recordGrants(member, newLeases, ctx);
       return response;
     }),
     // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend.
@@ -192,6 +176,22 @@ export function kvService(api: Api): ServiceMethods {
 /** Whether a txn would create these leases with the TTLs that `LeaseGrant` would give them. */
 function isEquivalentToGrant({ options }: Member, leases: readonly NewLease[]): boolean {
   return leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
+}
+
+/** LeaseGrant records its client for Lease/Explain, so a shortcut does that too, for each lease that now exists. */
+function recordGrants({ state, leaseCallers, clock }: Member, leases: readonly NewLease[], ctx: CallContext): void {
+  for (const { id } of leases) {
+    if (state.lessor.slotOf(id) >= 0) leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), clock.nowMs());
+  }
+}
+
+/** Tells a client the members' Unix times, and up to which revision a recovery may have lost changes. */
+function encodeClocks(member: Member): Uint8Array {
+  return wire.TxnResponse.encode({
+    clocksMs: member.clocksMs().map(Math.round),
+    recoveryRevision: member.state.scalars.get('recoveryRevision'),
+    recoveryTimeMs: member.state.scalars.get('recoveryTimeMs'),
+  });
 }
 
 /** Runs the first step at once, and the others on the scheduler. Rejects if the RPC ends meanwhile. */

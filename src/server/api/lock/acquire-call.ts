@@ -2,8 +2,11 @@
  * Takes one Lock, Campaign or Acquire RPC through the lock's wait queue: it joins with its `QueueKey`, and waits until
  * that is first.
  *
- * The result of a write is never stale, so a call whose write finds the key first succeeds at once. A waiting call
- * reads this member's state, which may be stale, so it succeeds only after a read barrier (F3).
+ * This member's state may be stale, so a call succeeds in one of three ways (F3):
+ * 1. The write with which it joins finds the key first.
+ * 2. It sees the key first, passes a read barrier, and still sees it first.
+ * 3. It sees the key first, but another call with the same lease wrote it last, and that call's cleanup could delete
+ *    it. So this call rewrites the key, and that write finds it first.
  *
  * The wait uses callbacks, because thousands of calls may wait, and a suspended async function costs a kilobyte.
  * Invariants: A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock), V14
@@ -23,23 +26,17 @@ import type { Acquisition, QueueKey } from './queue-key.ts';
 /** 'gone' means that the key was deleted while it waited. */
 export type AcquireResult = Acquisition | 'gone';
 
-/**
- * - `idle`: the key is behind another, and nothing happens until `#wake`.
- * - `checking`: `#checkPosition` is scheduled, or will be after a barrier or rewrite. It reads everything anew, so the
- *   call needs no wake-up meanwhile.
- * - `confirming`: the same, and a barrier has passed since the key was found to be first.
- */
-type WaitState = 'idle' | 'checking' | 'confirming';
-
 export class AcquireCall {
   readonly #member: Member;
   readonly #lagMonitor: LagMonitor;
   readonly #key: QueueKey;
   readonly #ctx: CallContext;
   readonly #result: Waiter<AcquireResult>;
-  #state: WaitState = 'checking';
-  /** A lagging member would not notice that the key is first. The end of the wait spares a key that is first. */
-  #stopReason: 'memberLags' | 'waitIsOver' | undefined;
+  /** Whether no check is under way. One that is reads everything anew, so it needs no wake-up. */
+  #isIdle = false;
+  /** A lagging member would not notice that the key is first. */
+  #memberLags = false;
+  #isWaitOver = false;
   #queueWaiter: QueueWaiter | undefined;
   #unsubscribe: (() => void) | undefined;
   #waitTimer: HostTimer | undefined;
@@ -63,59 +60,64 @@ export class AcquireCall {
     this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#key.candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
     this.#unsubscribe = this.#lagMonitor.onLag(() => {
-      this.#stopReason = 'memberLags';
+      this.#memberLags = true;
       this.#wake();
     });
     const { clock } = this.#member;
     const { waitUntilMs } = this.#key.request;
     if (waitUntilMs !== undefined) {
       this.#waitTimer = clock.after(Math.max(0, waitUntilMs - clock.nowMs()), () => {
-        this.#stopReason ??= 'waitIsOver';
+        this.#isWaitOver = true;
         this.#wake();
       });
     }
-    this.#scheduleCheck('checking');
+    this.#scheduleCheck();
   }
 
   readonly #wake = (): void => {
-    if (this.#state === 'idle') this.#scheduleCheck('checking');
+    if (this.#isIdle) this.#scheduleCheck();
   };
 
   /** Uses the scheduler, because one log entry may wake thousands of waiters while it is applied. */
-  #scheduleCheck(state: 'checking' | 'confirming'): void {
-    this.#state = state;
-    this.#member.scheduler.runSoon('request', () => this.#checkPosition(), this.#ctx.peer).catch(this.#fail);
+  #scheduleCheck(hasPassedBarrier = false): void {
+    this.#isIdle = false;
+    const check = (): void => this.#checkPosition(hasPassedBarrier);
+    this.#member.scheduler.runSoon('request', check, this.#ctx.peer).catch(this.#fail);
   }
 
   /** What this throws fails the call. */
-  #checkPosition(): void {
+  #checkPosition(hasPassedBarrier: boolean): void {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     const { state, catchUp } = this.#member;
     if (catchUp.phase === 'outOfSpace') throw rpcError('memberLacksSpace');
-    if (this.#stopReason === 'memberLags') throw rpcError('memberLags');
+    if (this.#memberLags) throw rpcError('memberLags');
     if (state.authorizer.enabled) this.#checkPermissions();
     // After 'waiting', the waiter calls `#wake` when this key or the one before it is deleted.
     const position = (this.#queueWaiter as QueueWaiter).check(state);
-    if (position === 'first') this.#onFirst();
+    if (position === 'first') this.#onFirst(hasPassedBarrier);
     else if (position === 'gone') this.#end('gone');
-    else if (this.#stopReason === 'waitIsOver') throw rpcError('lockHeld');
-    else this.#state = 'idle';
+    else if (this.#isWaitOver) throw rpcError('lockHeld');
+    else this.#isIdle = true;
   }
 
-  /** The key is first in this member's state. A write or a barrier must confirm that. */
-  #onFirst(): void {
+  #onFirst(hasPassedBarrier: boolean): void {
     const key = this.#key;
     if (!key.isLastWriter()) {
-      // The last writer may have won an election and proclaimed a new value, so the rewrite keeps the value.
-      key.rewrite(undefined).then((position) => {
-        if (position === 'first') this.#end(key.toAcquisition(key.writeRevision));
-        else this.#scheduleCheck('checking');
-      }, this.#fail);
-    } else if (this.#state === 'confirming') {
+      this.#becomeLastWriter();
+    } else if (hasPassedBarrier) {
       this.#end(key.toAcquisition(this.#member.state.revision));
     } else {
-      this.#tryBarrier().then((hasPassed) => this.#scheduleCheck(hasPassed ? 'confirming' : 'checking'), this.#fail);
+      this.#tryBarrier().then((hasPassed) => this.#scheduleCheck(hasPassed), this.#fail);
     }
+  }
+
+  /** The other call may have won an election and proclaimed a new value, so the rewrite keeps the value. */
+  #becomeLastWriter(): void {
+    const key = this.#key;
+    key.rewrite(/* value */ undefined).then((position) => {
+      if (position === 'first') this.#end(key.toAcquisition(key.writeRevision));
+      else this.#scheduleCheck();
+    }, this.#fail);
   }
 
   /**

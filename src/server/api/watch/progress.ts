@@ -11,7 +11,8 @@
  * the store, while an entry is partly applied. A progress response carries `hub.revision`. It may be sent for a watcher
  * if `hub.canReportProgress`: the watcher has no events left, and the hub has reached its start.
  *
- * Invariants: W2 (no event is delivered twice), W6 (progress never overtakes events).
+ * Invariants: W2 (no event is delivered twice), W6 (progress never overtakes events), W10 (nothing precedes a
+ * watcher's start).
  */
 
 import type { Outgoing } from '../../../transport/rpc/service.ts';
@@ -78,18 +79,20 @@ export class StreamProgress {
 
   onProgressRequest(): void {
     if (this.#request === 'none') this.#request = 'pending';
-    this.requireCurrentRevision();
-    if (this.#stream.watchers.lagging.isEmpty && !this.#stream.isBlocked) this.sendIfRequested();
+    this.#revisionMin = this.#api.member.state.revision;
+    this.sendIfRequested();
   }
 
-  /** From now on, no request is answered with a revision below the store's current one. */
-  requireCurrentRevision(): void {
+  /** A `created` response may carry the store's revision, so no later progress response may have a lower one (W10). */
+  onCreatedResponse(): void {
     this.#revisionMin = this.#api.member.state.revision;
   }
 
-  /** Responds to a pending progress request, or arranges to be called again. Call it only when no watcher lags. */
+  /** Responds to a pending progress request, or arranges to be called again. */
   sendIfRequested(): void {
     if (this.#request !== 'pending') return;
+    // Events come first. The stream calls this again once it has sent them.
+    if (this.#stream.isBlocked || !this.#stream.watchers.lagging.isEmpty) return;
     const { hub } = this.#api.member;
     if (hub.revision < this.#revisionMin) {
       // An entry is partly applied. Its end wakes this stream only if it has events for it, so the stream polls.
@@ -119,18 +122,18 @@ export class StreamProgress {
    */
   async #retryAfterBarrier(): Promise<void> {
     this.#request = 'awaitingBarrier';
-    // A start that is still ahead of the store after the barrier lies in the future, and needs no further one.
+    // The barrier covers only the starts so far. One that is still ahead of the store afterwards lies in the future.
     const start = this.#unconfirmedStart;
     this.#unconfirmedStart = 0;
     try {
       await this.#api.member.barrier(this.#ctx);
     } catch (error) {
+      this.#request = 'none';
       this.#unconfirmedStart = Math.max(this.#unconfirmedStart, start);
       reportIfBug(error, this.#api.onBug);
       return;
-    } finally {
-      this.#request = 'none';
     }
+    this.#request = 'pending';
     if (!this.#stream.isClosed) this.onProgressRequest();
   }
 

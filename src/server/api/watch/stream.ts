@@ -16,7 +16,7 @@
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { WatchRejection } from '../../../core/state/watch/hub.ts';
-import { toKeyRange, type Watcher, type WatchSpec } from '../../../core/state/watch/watcher.ts';
+import { toKeyRange, type WatchSpec } from '../../../core/state/watch/watcher.ts';
 import { type Incoming, type Outgoing, onCallEnd } from '../../../transport/rpc/service.ts';
 import type { Client } from '../admission/client.ts';
 import { requestCostUs, watcherWeight } from '../admission/costs.ts';
@@ -28,17 +28,18 @@ import type { Sparse } from '../wire/codec.ts';
 import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
-import { type EventCache, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
+import { type EventCache, watchIdField } from '../wire/encode/watch-responses.ts';
 import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
+import { WatchOutput } from './output.ts';
 import { StreamProgress } from './progress.ts';
 import { noWatchId, type StreamWatcher, StreamWatchers } from './watchers.ts';
 
 /** Shared by all watch streams of a member. */
 export interface SharedWatchState extends Api {
   readonly events: EventCache;
-  /** The number of consecutive requests that were handled although the scheduler's budget was spent. */
+  /** Consecutive requests handled beyond the scheduler's budget. Shared, as a burst may span many streams. */
   requestsOverBudget: number;
 }
 
@@ -76,11 +77,7 @@ export class WatchStream {
   readonly #ctx: CallContext;
   readonly #client: Client;
   readonly #progress: StreamProgress;
-  /** Responses with events that have been pulled but not yet sent. */
-  readonly #responses = new WatchResponses();
-  /** Responses queued behind a large response; undefined unless one is being sent. */
-  #deferred: Uint8Array[] | undefined;
-  #isSendBufferFull = false;
+  readonly #output: WatchOutput;
   /** Set from a burst of requests until the scheduler has time. */
   #isThrottled = false;
   #isReadingPaused = false;
@@ -106,15 +103,18 @@ export class WatchStream {
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#client = shared.admission.getClient(ctx);
+    this.#output = new WatchOutput(outgoing, () => {
+      this.#adjustReading();
+      if (!this.isBlocked) this.scheduleSend();
+    });
     this.#progress = new StreamProgress(shared, this, outgoing, ctx, progressIntervalMs);
     onCallEnd(ctx, () => this.#close());
     // As in etcd, a half-close is ignored: events continue until the client cancels.
     incoming.listen({ message: (bytes) => this.#receive(bytes), end: () => {} });
   }
 
-  /** Whether the client has yet to read earlier responses. */
   get isBlocked(): boolean {
-    return this.#isSendBufferFull || this.#deferred !== undefined;
+    return this.#output.isBlocked;
   }
 
   // ── requests ──
@@ -174,44 +174,33 @@ export class WatchStream {
     const { hub } = this.#member;
     const requestedId = toBigInt(message.watchId);
     const spec = toWatchSpec(message);
-    const cancelReason = this.#checkCreate(spec, requestedId) ?? this.#reserveWeight(spec);
-    if (cancelReason !== undefined) {
-      this.#rejectCreate(cancelReason);
+    const cancelReason = this.#checkCreate(spec, requestedId);
+    if (cancelReason !== undefined || !this.#client.tryReserve('watchers', specWeight(spec))) {
+      this.#rejectCreate(cancelReason ?? cancelReasons.tooMany);
       return;
     }
-    // The hub needs the callback to create the watcher, and the entry needs the watcher. So `entry` is set below.
-    let entry: StreamWatcher | undefined;
     const watcher = hub.watch(spec, () => this.#wake(entry));
     if ('type' in watcher) {
+      this.#client.release('watchers', specWeight(spec));
       this.#onHubRejection(watcher, spec, requestedId);
       return;
     }
-    const id = this.#sendCreated(spec, requestedId);
-    // Sending that response may have closed the stream of a client that does not read.
-    if (this.isClosed) {
-      this.#unwatch(watcher);
-      return;
-    }
+    const id = this.watchers.chooseId(requestedId);
     const { progressNotify, fragment } = message;
-    entry = { id, idField: watchIdField(id), watcher, progressNotify, fragment, isIdle: true };
+    const entry: StreamWatcher = { id, idField: watchIdField(id), watcher, progressNotify, fragment, isIdle: true };
     this.watchers.live.set(id, entry);
     this.#progress.onWatcherAdded(entry);
+    this.#sendCreated(id, spec);
     // The hub wakes a watcher only for new events. One that starts in the past lags from the beginning.
-    if (hub.isSynced(watcher)) return;
-    this.watchers.lagging.add(entry);
-    this.scheduleSend();
+    if (!hub.isSynced(watcher)) this.#wake(entry);
   }
 
-  /** Counts a new watcher against the limit on all clients' watchers. Returns a cancel reason if it does not fit. */
-  #reserveWeight(spec: WatchSpec): string | undefined {
-    return this.#client.tryReserve('watchers', specWeight(spec)) ? undefined : cancelReasons.tooMany;
-  }
-
-  /** A watcher whose start was compacted is reported as created, and then canceled in a second response. */
   #onHubRejection(rejection: WatchRejection, spec: WatchSpec, requestedId: bigint): void {
-    this.#client.release('watchers', specWeight(spec));
-    if (rejection.type !== 'compacted') this.#rejectCreate(cancelReasons[rejection.type]);
-    else this.#cancelCompacted(this.#sendCreated(spec, requestedId), rejection.compacted);
+    if (rejection.type === 'compacted') {
+      const id = this.watchers.chooseId(requestedId);
+      this.#sendCreated(id, spec);
+      this.#cancelCompacted(id, rejection.compacted);
+    } else this.#rejectCreate(cancelReasons[rejection.type]);
   }
 
   #rejectCreate(cancelReason: string): void {
@@ -219,22 +208,13 @@ export class WatchStream {
   }
 
   /**
-   * Confirms a watcher, and returns its id. A client that loses its connection before the first event resumes after the
-   * revision of this response. So a watcher that starts at 50 is told 49, even if the store is at 80 (W6).
+   * A client that loses its connection before the first event resumes after the revision of this response. So a watcher
+   * that starts at 50 is told 49, even if the store is at 80 (W6).
    */
-  #sendCreated(spec: WatchSpec, requestedId: bigint): bigint {
+  #sendCreated(id: bigint, spec: WatchSpec): void {
     const { hub } = this.#member;
-    const id = requestedId === 0n ? this.watchers.allocateId() : requestedId;
-    // This response may carry the store's revision, so no later progress response may have a lower one (W10).
-    this.#progress.requireCurrentRevision();
+    this.#progress.onCreatedResponse();
     this.send({ watchId: toInt64(id), created: true }, hub.createdRevision(spec));
-    return id;
-  }
-
-  /** Safe to repeat: only `hub.cancel` sets `cancelled`, so the weight is released once. */
-  #unwatch(watcher: Watcher): void {
-    if (!watcher.cancelled) this.#client.release('watchers', specWeight(watcher.spec));
-    this.#member.hub.cancel(watcher);
   }
 
   /** Validates a create request in etcd's order, before the hub's own checks. Returns a cancel reason if invalid. */
@@ -267,7 +247,8 @@ export class WatchStream {
   }
 
   #remove(entry: StreamWatcher): void {
-    this.#unwatch(entry.watcher);
+    if (!entry.watcher.cancelled) this.#client.release('watchers', specWeight(entry.watcher.spec));
+    this.#member.hub.cancel(entry.watcher);
     this.watchers.live.delete(entry.id);
     this.#progress.onWatcherRemoved(entry);
     this.watchers.lagging.remove(entry);
@@ -285,8 +266,8 @@ export class WatchStream {
   // ── pulling events ──
 
   /** The hub calls this while the node applies entries, so it only queues the watcher for sending. */
-  #wake(entry: StreamWatcher | undefined): void {
-    if (entry === undefined || this.isClosed) return;
+  #wake(entry: StreamWatcher): void {
+    if (this.isClosed) return;
     this.watchers.lagging.add(entry);
     if (!this.isBlocked) this.scheduleSend();
   }
@@ -306,10 +287,10 @@ export class WatchStream {
     // A watcher that still lags after its pull is added again, and so comes last in this loop.
     while (!this.watchers.lagging.isEmpty && !this.isBlocked && !this.isClosed) {
       this.#pull(this.watchers.lagging.take() as StreamWatcher);
-      if (this.#responses.bytes >= flushBytesMin) this.#flush();
+      if (this.#output.batch.bytes >= flushBytesMin) this.#output.flush();
       if (!this.watchers.lagging.isEmpty && this.#member.scheduler.isSpent()) break;
     }
-    this.#flush();
+    this.#output.flush();
     if (this.isBlocked || this.isClosed) return;
     if (!this.watchers.lagging.isEmpty) this.scheduleSend();
     else this.#progress.sendIfRequested();
@@ -341,56 +322,25 @@ export class WatchStream {
     }
     this.#progress.onEventsSent(entry);
     const encoded = this.#shared.events.encode(pulled.events);
-    if (bytesMax === undefined) this.#responses.add(frame, encoded);
-    else this.#responses.addFragmented(frame, encoded, bytesMax);
+    if (bytesMax === undefined) this.#output.batch.add(frame, encoded);
+    else this.#output.batch.addFragmented(frame, encoded, bytesMax);
   }
 
   // ── sending ──
 
   /** Sends a revision with very many changes in steps, so that other work runs. The stream is blocked meanwhile. */
   #sendLarge(entry: StreamWatcher, responses: Steps<readonly LargeResponse[]>): void {
-    this.#flush();
-    const deferred: Uint8Array[] = [];
-    this.#deferred = deferred;
-    this.#adjustReading();
-    sendLargeResponses(responses, this.#outgoing, this.#member.scheduler, this.#ctx.peer, () => this.isClosed).then(
-      (sent) => {
-        if (sent > 0) this.#progress.onEventsSent(entry);
-        this.#deferred = undefined;
-        for (const response of deferred) this.#applyBackpressure(this.#outgoing.write(response));
-        this.#resumeIfUnblocked();
-      },
-    );
+    this.#output.beginLarge();
+    const { scheduler } = this.#member;
+    sendLargeResponses(responses, this.#outgoing, scheduler, this.#ctx.peer, () => this.isClosed).then((sent) => {
+      if (sent > 0) this.#progress.onEventsSent(entry);
+      this.#output.endLarge();
+    });
   }
 
   /** Sends pulled events first, then this response. */
   send(response: Sparse<WatchResponse>, headerRevision = this.#member.hub.revision): void {
-    const bytes = wire.WatchResponse.encode({ header: this.#headers.at(headerRevision), ...response });
-    if (this.#deferred !== undefined) this.#deferred.push(bytes);
-    else {
-      this.#flush();
-      this.#applyBackpressure(this.#outgoing.write(bytes));
-    }
-  }
-
-  #flush(): void {
-    const messages = this.#responses.take();
-    if (messages !== undefined) this.#applyBackpressure(messages.send(this.#outgoing));
-  }
-
-  #applyBackpressure(isWritable: boolean): void {
-    if (isWritable || this.#isSendBufferFull) return;
-    this.#isSendBufferFull = true;
-    this.#adjustReading();
-    this.#outgoing.whenWritable().then(() => {
-      this.#isSendBufferFull = false;
-      this.#resumeIfUnblocked();
-    });
-  }
-
-  #resumeIfUnblocked(): void {
-    this.#adjustReading();
-    if (!this.isBlocked) this.scheduleSend();
+    this.#output.write(wire.WatchResponse.encode({ header: this.#headers.at(headerRevision), ...response }));
   }
 
   // ── closing ──

@@ -38,8 +38,9 @@ export class StreamWatchers {
     return this.live.has(id) || this.compacted.has(id);
   }
 
-  /** Generated ids count up and are not used twice. */
-  allocateId(): bigint {
+  /** A client that requests 0 gets a generated id. Those count up and are not used twice. */
+  chooseId(requestedId: bigint): bigint {
+    if (requestedId !== 0n) return requestedId;
     while (this.isTaken(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
