@@ -70,9 +70,7 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N8',
     what: 'the requests that waited are served when the member turns out to be behind',
-    edits: [
-      edit(interceptor, '      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);\n', ''),
-    ],
+    edits: [edit(interceptor, 'else refuse(call, member.catchUp);', 'else call.run();')],
     caughtBy: ['K5'],
     searches: ['scenario:restarted-member'],
   },

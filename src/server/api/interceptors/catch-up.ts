@@ -66,6 +66,7 @@ interface HeldCall {
   readonly ctx: CallContext;
   readonly method: Method;
   readonly requestBytes: number;
+  isServed(): boolean;
   run(): void;
   fail(error: RpcError): void;
 }
@@ -94,8 +95,14 @@ export function checkCatchUp(api: Api): Interceptor {
           kind: 'unary',
           call: (request, ctx, reply) => {
             if (isServed(ctx, request)) return method.call(request, ctx, reply);
-            const run = (): void => method.call(request, ctx, reply);
-            held.holdOrRefuse({ ctx, method, requestBytes: request.length, run, fail: (error) => reply.failed(error) });
+            held.holdOrRefuse({
+              ctx,
+              method,
+              requestBytes: request.length,
+              isServed: () => isServed(ctx, request),
+              run: () => method.call(request, ctx, reply),
+              fail: (error) => reply.failed(error),
+            });
           },
         };
       case 'serverStream':
@@ -103,12 +110,12 @@ export function checkCatchUp(api: Api): Interceptor {
           kind: 'serverStream',
           call: (request, outgoing, ctx) => {
             if (isServed(ctx)) return method.call(request, outgoing, ctx);
-            const run = (): void => method.call(request, outgoing, ctx);
             held.holdOrRefuse({
               ctx,
               method,
               requestBytes: request.length,
-              run,
+              isServed: () => isServed(ctx),
+              run: () => method.call(request, outgoing, ctx),
               fail: (error) => outgoing.fail(error),
             });
           },
@@ -119,7 +126,8 @@ export function checkCatchUp(api: Api): Interceptor {
           call: (incoming, outgoing, ctx) => {
             if (isServed(ctx)) return method.call(incoming, outgoing, ctx);
             const run = pauseUntilStarted(incoming, (resumed) => method.call(resumed, outgoing, ctx));
-            held.holdOrRefuse({ ctx, method, requestBytes: 0, run, fail: (error) => outgoing.fail(error) });
+            const fail = (error: RpcError): void => outgoing.fail(error);
+            held.holdOrRefuse({ ctx, method, requestBytes: 0, isServed: () => isServed(ctx), run, fail });
           },
         };
     }
@@ -196,8 +204,8 @@ class HeldCalls {
     try {
       // A write whose caller has given up must have no effect.
       if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) call.fail(rpcError('deadlineExceeded'));
-      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);
-      else call.run();
+      else if (call.isServed()) call.run();
+      else refuse(call, member.catchUp);
     } catch (error) {
       call.fail(toRpcError(error, onBug));
     }

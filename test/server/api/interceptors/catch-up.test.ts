@@ -72,6 +72,17 @@ describe('a member that does not know yet how far behind it is', () => {
     expect(text((await response) as Uint8Array)).toContain('new');
   });
 
+  test('V14: serves a waiting release of a lock when it turns out to be behind', async () => {
+    const key = 'job/694d7a1b-1';
+    fixture.member.put(key, '');
+    const request = wire.TxnRequest.encode({ success: [{ requestDeleteRange: { key: bytes(key) } }] });
+    const response = client.raw('/etcdserverpb.KV/Txn', request);
+    await status();
+    pass(fixture.member.options.electionTimeoutMs);
+    expect(fixture.member.catchUp.phase).toBe('behind');
+    expect(await response).toBeInstanceOf(Uint8Array);
+  });
+
   test('A1: authenticates a waiting request against the state that it has caught up to', async () => {
     const response = get();
     await status();
