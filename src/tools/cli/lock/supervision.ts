@@ -1,15 +1,7 @@
 /**
  * Monitors a command under a lock and its descendants (its "tree"), stops them when required, and reports when all have
  * exited. It normally runs in a process of its own, to which `job.ts` sends updates. It scans the process table
- * repeatedly, and goes through these phases:
- *
- *   phase         signal                  ends when                                           next phase
- *   running       none                    leasectl asks for a stop, or the deadline is near   terminating
- *   terminating   SIGTERM on entry        the grace time is over                              killing
- *   killing       SIGKILL on every scan
- *
- * Once the deadline has passed, `killing` begins at once. In any phase, `done` follows when the command has exited and
- * no process is left to wait for. The `ProcessTree` remembers what its last scan found, and sends the signals to that.
+ * repeatedly. The `ProcessTree` remembers what its last scan found, and sends the signals to that.
  */
 import { openTree } from '../../../platform/process-tree.ts';
 import type { ProcessTree, TreeId, TreeMember } from '../../../platform/process-tree-contract.ts';
@@ -49,7 +41,16 @@ export interface JobEvent {
   readonly pids: readonly number[];
 }
 
-/** The interval between scans of the process table. It grows with the time since `#changedAtMs`. */
+type Phase =
+  | { readonly type: 'running' }
+  /** Begins with one SIGTERM, when leasectl asks for a stop or the deadline is near. */
+  | { readonly type: 'terminating'; readonly graceEndMs: number }
+  /** SIGKILL follows every scan. */
+  | { readonly type: 'killing'; readonly sinceMs: number }
+  /** Follows any phase, once the command has exited and no process is left to wait for. */
+  | { readonly type: 'done' };
+
+/** The interval between scans of the process table. It grows with the time since `#backoffStartMs`. */
 const scanMsMin = 10;
 const scanMsMax = 1_000;
 /** Processes are reported as `background` or `unkillable` only after this long. */
@@ -60,14 +61,12 @@ export class Supervision {
   readonly #reported = new Set<JobEvent['type']>();
   readonly #tree: ProcessTree;
   #state: JobState;
-  #phase: 'running' | 'terminating' | 'killing' | 'done' = 'running';
-  /** The time of the last stop request, exit or phase change. The scan interval and `reportDelayMs` count from it. */
-  #changedAtMs = monotonicMs();
-  #graceEndMs = Number.POSITIVE_INFINITY;
+  #phase: Phase = { type: 'running' };
+  /** The time of the last stop request, exit or phase change. */
+  #backoffStartMs = monotonicMs();
   /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
-  /** The result of the last scan. */
-  #pids: readonly number[] = [];
+  #scannedPids: readonly number[] = [];
   /** The wait for the next step begins with the immediate, which then sets the timer. */
   #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -82,8 +81,8 @@ export class Supervision {
   update(state: JobState): void {
     const changed = state.stop !== this.#state.stop || state.exited !== this.#state.exited;
     this.#state = state;
-    if (!changed || this.#phase === 'done') return;
-    this.#changedAtMs = monotonicMs();
+    if (!changed || this.#phase.type === 'done') return;
+    this.#backoffStartMs = monotonicMs();
     this.#stepAfter(0);
   }
 
@@ -99,86 +98,83 @@ export class Supervision {
    * deadline really passes during a scan, SIGKILL is late, and only `killMarginMs` (deadline.ts) covers that delay.
    */
   #step(): void {
-    if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#killBeforeScan();
-    const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
-    const isKillOverdue = this.#phase === 'killing' && monotonicMs() - this.#changedAtMs >= reportDelayMs;
+    const phase = this.#phase;
+    const due = this.#duePhase();
+    const isKillOverdue = phase.type === 'killing' && monotonicMs() - phase.sinceMs >= reportDelayMs;
+    if (due === 'killing' && phase.type !== 'killing' && msUntil(this.#state.deadline) <= 0) {
+      // At the deadline, the known processes cannot wait for a scan.
+      this.#enter(due);
+      this.#kill('killed');
+    }
 
     const processes = this.#tree.scan();
-    this.#pids = processes.map(({ pid }) => pid);
+    this.#scannedPids = processes.map(({ pid }) => pid);
 
-    if (isNextPhaseDue) this.#advancePhase();
-    if (this.#phase === 'killing') this.#kill(isKillOverdue ? 'unkillable' : 'killed');
+    this.#enter(due);
+    if (due === 'killing') this.#kill(isKillOverdue ? 'unkillable' : 'killed');
     this.#finishOrScanAgain(this.#pidsToAwait(processes));
+  }
+
+  /** Returns the phase that should apply now, which is usually the present one. */
+  #duePhase(): Phase['type'] {
+    if (this.#msUntilNextPhase() > 0) return this.#phase.type;
+    if (this.#phase.type === 'terminating' || msUntil(this.#state.deadline) <= 0) return 'killing';
+    // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
+    const hasSigterm = this.#tree.terminate !== undefined;
+    return hasSigterm || this.#state.stop === 'interrupted' ? 'terminating' : 'killing';
+  }
+
+  #msUntilNextPhase(): number {
+    const [phase, { stop, deadline, expiryGraceMs }] = [this.#phase, this.#state];
+    if (phase.type === 'running') return stop === undefined ? msUntil(deadline) - expiryGraceMs : 0;
+    if (phase.type === 'terminating') return Math.min(msUntil(deadline), phase.graceEndMs - monotonicMs());
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** Moves on to `terminating` or `killing`. It does nothing if `type` is the present phase. */
+  #enter(type: Phase['type']): void {
+    if (type === this.#phase.type) return;
+    if (type === 'terminating') this.#tree.terminate?.();
+    const nowMs = monotonicMs();
+    this.#phase =
+      type === 'terminating' ? { type, graceEndMs: nowMs + this.#state.graceMs } : { type: 'killing', sinceMs: nowMs };
+    this.#backoffStartMs = nowMs;
+    if (this.#state.stop === undefined) this.#report('expiring', this.#scannedPids);
+  }
+
+  #kill(reportAs: 'killed' | 'unkillable'): void {
+    if (this.#scannedPids.length === 0) return;
+    this.#tree.kill();
+    this.#report(reportAs, this.#scannedPids);
   }
 
   #pidsToAwait(processes: readonly TreeMember[]): readonly number[] {
     // Once the tree is being stopped, all must exit.
-    if (this.#phase !== 'running') return this.#pids;
+    if (this.#phase.type !== 'running') return this.#scannedPids;
     // All descendants may stay. The command itself may not, and `exited` does not prove that it is gone.
-    if (this.#state.leaveBackground) return this.#pids.filter((pid) => pid === this.#state.tree.root);
+    if (this.#state.leaveBackground) return this.#scannedPids.filter((pid) => pid === this.#state.tree.root);
     // Only daemons may stay, which are descendants that have left the command's POSIX session.
     return processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
   }
 
-  /** `pids` are the processes that must still exit. */
-  #finishOrScanAgain(pids: readonly number[]): void {
+  #finishOrScanAgain(awaitedPids: readonly number[]): void {
     const exited = this.#state.exited === true;
-    const isEmpty = exited && pids.length === 0;
+    const isEmpty = exited && awaitedPids.length === 0;
     // A scan is not atomic: it misses a child whose parent forks and exits meanwhile. The next scan finds that child.
     if (isEmpty && this.#wasEmpty) {
-      this.#enter('done');
+      this.#phase = { type: 'done' };
       this.#report('done', []);
       return;
     }
     this.#wasEmpty = isEmpty;
-    const waitedMs = monotonicMs() - this.#changedAtMs;
-    if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
+    const waitedMs = monotonicMs() - this.#backoffStartMs;
+    // While `running`, only the exit restarts the back-off, so `waitedMs` is the time since the exit.
+    const hasBackground = this.#phase.type === 'running' && exited && !isEmpty;
+    if (hasBackground && waitedMs >= reportDelayMs) this.#report('background', awaitedPids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
     // A later deadline may have been sent during the scan, and not yet been received. A timer that is set here could
     // fire before it is. An immediate runs after pending messages, so the delay is computed there.
     this.#immediate = setImmediate(() => this.#stepAfter(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
-  }
-
-  #msUntilNextPhase(): number {
-    const { stop, deadline, expiryGraceMs } = this.#state;
-    if (this.#phase === 'running') return stop === undefined ? msUntil(deadline) - expiryGraceMs : 0;
-    if (this.#phase === 'terminating') return Math.min(msUntil(deadline), this.#graceEndMs - monotonicMs());
-    return Number.POSITIVE_INFINITY;
-  }
-
-  /** At the deadline, the known processes cannot wait for a scan. The same step then kills what its scan adds. */
-  #killBeforeScan(): void {
-    if (this.#state.stop === undefined) this.#report('expiring', this.#pids);
-    this.#enter('killing');
-    this.#kill('killed');
-  }
-
-  #advancePhase(): void {
-    if (this.#phase === 'running') this.#terminate();
-    else this.#enter('killing');
-  }
-
-  #terminate(): void {
-    const { stop, graceMs } = this.#state;
-    const hasSigterm = this.#tree.terminate !== undefined;
-    // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
-    const isGraceful = hasSigterm || stop === 'interrupted';
-    this.#tree.terminate?.();
-    this.#enter(isGraceful ? 'terminating' : 'killing');
-    this.#graceEndMs = monotonicMs() + graceMs;
-    if (stop === undefined) this.#report('expiring', this.#pids);
-  }
-
-  /** Kills the processes of the last scan. */
-  #kill(reportAs: 'killed' | 'unkillable'): void {
-    if (this.#pids.length === 0) return;
-    this.#tree.kill();
-    this.#report(reportAs, this.#pids);
-  }
-
-  #enter(phase: 'terminating' | 'killing' | 'done'): void {
-    this.#phase = phase;
-    this.#changedAtMs = monotonicMs();
   }
 
   #report(type: JobEvent['type'], pids: readonly number[]): void {

@@ -121,3 +121,10 @@ test('a process that a slow scan finds at the deadline is not reported as unkill
   run(5_000);
   expect(Object.keys(times)).toEqual(['SIGTERM', 'expiring', 'SIGKILL', 'killed']);
 });
+
+test('the exit of the command does not postpone the report of an unkillable process', () => {
+  const { times, run } = supervise({ scan: () => [{ pid: 8, isDaemon: false }] });
+  run(9_500);
+  run(900, { exited: true });
+  expect(times.unkillable).toBeGreaterThanOrEqual(10_000);
+});
