@@ -210,7 +210,7 @@ function describeActivity({ message, fields, source, member }: Line): Sentence |
   }
   if (message !== 'request stats') return undefined;
   const method = String(fields['response type']).split('/').at(-1);
-  return did(`took ${fields['time spent']} for a ${method} request`);
+  return { ...did(`took ${fields['time spent']} for a ${method} request`), topic: `${source} ${message} ${method}` };
 }
 
 /** Any other message is shown as it is, with the fields that say whom it concerns and why. */

@@ -105,6 +105,16 @@ test('merges repeated warnings', () => {
   ]);
 });
 
+test('does not merge slow requests of different methods', () => {
+  const lines = ['Put', 'Range'].map((method, time) =>
+    line(time, 'request stats', { 'response type': `/etcdserverpb.KV/${method}`, 'time spent': '1s' }, 'warn'),
+  );
+  expect(mergeEvents(status({ 1: { lines } }), []).map(({ text }) => text)).toEqual([
+    'n1 took 1s for a Range request.',
+    'n1 took 1s for a Put request.',
+  ]);
+});
+
 test('computes rates from counters, without a spike for a new or restarted member', () => {
   const history = new RateHistory();
   history.add(status({ 1: { up_ms: '5000', renewals: '100', expiries: '3', expiry_lag_ms: '90' }, 2: undefined }), 0);
