@@ -25,7 +25,7 @@ type Read<Data> = (isLocal: boolean, previous: Data | undefined) => Promise<Data
  * Repeats `read` while the component is shown, and at once when `key` changes. The earlier data stays until then; a
  * component that must not show it needs a `key` of its own.
  */
-export function useReading<Data>(key: string, read: Read<Data>, intervalMs = 1_500): Reading<Data> {
+export function useReading<Data>(read: Read<Data>, { key = '', intervalMs = 1_500 } = {}): Reading<Data> {
   const [reader] = useState(() => new Reader<Data>(intervalMs));
   // Every poll of the status renders the page, and so gets here.
   useLayoutEffect(() => reader.poll(key, read));

@@ -3,13 +3,13 @@
  * - `connection` has the cluster's status, which is polled, and the state of the sign-in (`connection.ts`).
  * - A *notice* describes a problem and its remedy. The *banner* says which member the page uses, and why.
  * - The *survey* has all locks, jobs and groups of partitions that the user may read (`survey.ts`).
- * - `useReading(key, read)` repeats a read while the page is shown. With `isLocal`, the cluster has no quorum.
+ * - `useReading(read)` repeats a read while the page is shown. With `isLocal`, the cluster has no quorum.
  */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { leasectl } from '../actions.ts';
 import { type ClusterStatus, type ExpiringLeases, fetchExpiringLeases, isSignedIn } from '../api.ts';
-import { findLeader } from '../availability.ts';
+import { findLeader, type Notice } from '../availability.ts';
 import { connection, togglePause } from '../connection.ts';
 import { EventLog } from '../event-log.ts';
 import { formatCount, formatTime, formatUser, formatZone, memberName, shorten } from '../format.ts';
@@ -22,7 +22,7 @@ import {
   renewalNotices,
   workNotices,
 } from '../notices.ts';
-import { useReading } from '../reading.ts';
+import { type Reading, useReading } from '../reading.ts';
 import { currentRoute, href, type Route, type View } from '../route.ts';
 import { currentScope, withNamespace } from '../scope.ts';
 import { form, isFormShown, leave, toggleForm } from '../sign-in.ts';
@@ -46,6 +46,7 @@ import { WhyForm, WhyView } from './why.tsx';
 /** How many of the leases that expire next are read, and how often. */
 const leasesMax = 25;
 const leasesIntervalMs = 500;
+const prefixOfAllKeys = '';
 
 const views: Readonly<Record<View, ComponentType<ViewProps>>> = {
   '': Overview,
@@ -93,6 +94,8 @@ export function App(): JSX.Element {
 function Header(): JSX.Element {
   const { isPaused, status } = connection;
   const { user, namespace } = currentScope();
+  // Opening the form forgets the user, but the button must stay, because it also closes the form.
+  const isKnownByCertificate = (user !== '' && !isSignedIn()) || form.isRequested;
   return (
     <header>
       <a class="brand" href={href('')}>
@@ -113,7 +116,7 @@ function Header(): JSX.Element {
           Sign out
         </button>
       )}
-      {(form.isRequested || (user !== '' && !isSignedIn())) && (
+      {isKnownByCertificate && (
         <button id="change-user" type="button" aria-pressed={form.isRequested} onClick={toggleForm}>
           Use a password
         </button>
@@ -158,7 +161,7 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
   const route = withNamespace(currentRoute());
   const [log] = useState(() => new EventLog());
   useEffect(() => () => log.close(), []);
-  const survey = useReading<Survey>('', (isLocal, previous) => takeSurvey('', isLocal, previous));
+  const survey = useReading<Survey>((isLocal, previous) => takeSurvey(prefixOfAllKeys, isLocal, previous));
   const readLeases = async (isLocal: boolean, previous: ExpiringLeases = {}): Promise<ExpiringLeases> => {
     if (isLocal) return previous;
     const leases = await fetchExpiringLeases(leasesMax);
@@ -166,21 +169,9 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
     log.compare(previous, leases);
     return leases;
   };
-  const leases = useReading('', readLeases, leasesIntervalMs);
+  const leases = useReading(readLeases, { intervalMs: leasesIntervalMs });
   const events = useMemo(() => log.update(status), [status]);
-  const surveyNotices = useMemo(() => (survey.data === undefined ? [] : workNotices(survey.data)), [survey.data]);
-  const isFrozen = frozenLeftMs(status) > 0;
-  const holderNotices = useMemo(
-    () => (survey.data && leases.data ? renewalNotices(survey.data, leases.data, leases.atMs, isFrozen) : []),
-    [survey.data, leases.data, isFrozen],
-  );
-  const { notice, isConnected } = connection;
-  const availabilityNotices =
-    notice === undefined ? [] : [{ ...notice, ...(notice.steps && { command: leasectl('doctor') }) }];
-  const memberNotices = [...availabilityNotices, ...(isConnected ? clusterNotices(status) : [])];
-  // During an outage every job becomes overdue, and no remedy works.
-  const notices =
-    notice?.severity === 'outage' ? memberNotices : [...memberNotices, ...holderNotices, ...surveyNotices];
+  const notices = useNotices(status, survey.data, leases);
   // This omits the filter and the page number, so that changing those keeps the view's state and the focus.
   const viewKey = href(route.view, { name: route.name, namespace: route.namespace });
   const main = useFocusOnChange(viewKey);
@@ -199,6 +190,26 @@ function Session({ status }: { readonly status: ClusterStatus }): JSX.Element {
       <ActionDialog />
     </>
   );
+}
+
+/** Lists the problems of the cluster, and then those of the applications. */
+function useNotices(status: ClusterStatus, survey: Survey | undefined, leases: Reading<ExpiringLeases>): Notice[] {
+  const isFrozen = frozenLeftMs(status) > 0;
+  const ofRenewals = useMemo(
+    () => (survey && leases.data ? renewalNotices(survey, leases.data, leases.atMs, isFrozen) : []),
+    [survey, leases.data, isFrozen],
+  );
+  const ofWork = useMemo(() => (survey ? workNotices(survey) : []), [survey]);
+  const { notice: availability, isConnected } = connection;
+  const notices = availability ? [withDoctorCommand(availability)] : [];
+  if (isConnected) notices.push(...clusterNotices(status));
+  // During an outage every job becomes overdue, and no remedy works.
+  return availability?.severity === 'outage' ? notices : [...notices, ...ofRenewals, ...ofWork];
+}
+
+/** A notice without steps, such as that of an election, needs nothing from the operator. */
+function withDoctorCommand(notice: Notice): Notice {
+  return notice.steps === undefined ? notice : { ...notice, command: leasectl('doctor') };
 }
 
 /**

@@ -26,8 +26,10 @@ export function GroupView({ route, survey: all }: ViewProps): JSX.Element {
   // the refusal, and not a group without instances.
   const isInSurvey = (all.data?.isComplete ?? true) && mayRead(prefixRange(namespace + groupPrefix(name)));
   // The first argument makes it read again at once when `isInSurvey` changes.
-  const own = useReading<Survey | undefined>(String(isInSurvey), async (isLocal, previous) =>
-    isInSurvey ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
+  const own = useReading<Survey | undefined>(
+    async (isLocal, previous) =>
+      isInSurvey ? undefined : await takeSurvey(namespace + groupPrefix(name), isLocal, previous),
+    { key: String(isInSurvey) },
   );
   const survey = isInSurvey ? all : own;
   const group = find(survey.data);

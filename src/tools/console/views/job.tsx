@@ -20,7 +20,7 @@ interface Props {
 
 export function JobView({ route: { namespace, name }, status }: ViewProps): JSX.Element {
   const lock = namespace + jobLockName(name);
-  const survey = useReading<Survey>('', (isLocal, previous) => takeSurvey(lock, isLocal, previous));
+  const survey = useReading<Survey>((isLocal, previous) => takeSurvey(lock, isLocal, previous));
   const explanation = useExplanation([lock], status, true);
   const job = survey.data?.jobs.find((each) => each.namespace === namespace && each.name === name);
   const nowMs = survey.data?.nowMs ?? 0;

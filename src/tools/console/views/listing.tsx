@@ -46,8 +46,9 @@ export function Listing<Item>({ kind, route, survey }: ViewProps & { readonly ki
   const isComplete = survey.data?.isComplete ?? true;
   // If there are too many keys, those that begin like the filter are searched too.
   const prefixes = isComplete || filter === '' ? [] : fullNames(filter).flatMap(kind.prefixes);
-  const further = useReading<readonly Survey[]>(prefixes.join(), (isLocal, previous) =>
-    Promise.all(prefixes.map((prefix, index) => takeSurvey(prefix, isLocal, previous?.[index]))),
+  const further = useReading<readonly Survey[]>(
+    (isLocal, previous) => Promise.all(prefixes.map((prefix, index) => takeSurvey(prefix, isLocal, previous?.[index]))),
+    { key: prefixes.join() },
   );
   const all = useMemo(() => {
     const found = [survey.data ?? [], further.data ?? []].flat().flatMap(kind.select);

@@ -17,7 +17,7 @@ import { Diagnosis, useExplanation } from './why.tsx';
 
 export function LockView({ route: { name, page }, status }: ViewProps): JSX.Element {
   // The explanation can take seconds if a member is down, so the holders are read apart from it.
-  const state = useReading<LockState>('', (isLocal, previous) => readLock(name, isLocal, previous));
+  const state = useReading<LockState>((isLocal, previous) => readLock(name, isLocal, previous));
   const explanation = useExplanation([name], status, true);
   const lock = state.data?.lock;
   const { namespace } = currentScope();

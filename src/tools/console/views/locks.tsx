@@ -43,7 +43,7 @@ export function LocksView(props: ViewProps): JSX.Element {
 /** Returns a function that gives the times of these locks' holders, once they have been read. */
 export function useHolders(queues: readonly LockQueue[]): (holder: LockParticipant) => Partial<LockHolder> {
   const key = queues.flatMap(({ holders }) => holders.map(holderId)).join();
-  const { data } = useReading(key, (isLocal) => readHolders(queues, isLocal));
+  const { data } = useReading((isLocal) => readHolders(queues, isLocal), { key });
   return (holder) => data?.get(holderId(holder)) ?? {};
 }
 

@@ -22,7 +22,7 @@ export function useExplanation(names: readonly string[], status: ClusterStatus, 
     }
     return first;
   };
-  return useReading('', read, intervalMs);
+  return useReading(read, { intervalMs });
 }
 
 export function WhyForm({ route }: { readonly route: Route }): JSX.Element {
