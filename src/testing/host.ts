@@ -83,7 +83,7 @@ export class Host implements Clock {
     const waitMs = Number.isFinite(delayMs) ? Math.max(1, Math.ceil(delayMs)) : Number.MAX_SAFE_INTEGER;
     const timer: PendingTimer = { dueMs: this.monotonicMs() + waitMs, callback };
     if (!this.#stopped) {
-      const index = this.#timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1;
+      const index = this.#countDueBy(timer.dueMs);
       this.#timers.splice(index, 0, timer);
       if (index === 0) this.#scheduleNextStep();
     }
@@ -187,6 +187,17 @@ export class Host implements Clock {
     this.#baseMs = this.monotonicMs();
     this.#sinceMs = this.timeline.nowMs;
     this.#suspended = suspended;
+  }
+
+  /** Counts the timers that are due at or before `timeMs`, by binary search. */
+  #countDueBy(timeMs: number): number {
+    let [low, high] = [0, this.#timers.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#timers[middle] as PendingTimer).dueMs <= timeMs) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   #removeCancelled(): void {
