@@ -6,8 +6,8 @@
  *    search is limited to few keys, only those keys and their leases.
  * 2. The keys of each collected lease are read.
  *
- * Both phases select leases with `matches`. Both yield, so leases can be granted and revoked meanwhile. A lease that
- * is never revoked keeps its slot and id, so it is returned exactly once.
+ * Both phases yield, so leases can be granted and revoked meanwhile. A lease that is never revoked keeps its slot and
+ * id, so it is returned exactly once.
  * Invariants: L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -22,7 +22,7 @@ import { listLeaseKeys } from './list.ts';
 
 export interface LeaseSearch {
   /** Selects only leases with a key in this interval. */
-  readonly keys: Interval | undefined;
+  readonly interval: Interval | undefined;
   /** The keys that the caller may read. A lease with any other key is left out, and does not even show in `next`. */
   readonly readable?: Ranges | undefined;
   /** With `readable`, selects a lease without keys only if this accepts it. */
@@ -41,7 +41,7 @@ export interface FoundLease {
   readonly keyCount: number;
   /** Whether the lease is key-bound. The field has the name used in the API. */
   readonly withItsKeys: boolean;
-  /** Up to `keysMax` keys, ascending: the lease's newest, or its lowest in the interval if the search has one. */
+  /** Ascending: its newest keys, or its lowest in the search's interval. `keysMax` and `keyBytesMax` limit them. */
   readonly keys: readonly KeyVersion[];
 }
 
@@ -64,7 +64,7 @@ const keyBytesMax = 1024 * 1024;
 
 export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSearch): Steps<FoundLeases> {
   const smallest = new SmallestIds(search.after, search.countMax);
-  const { keys: interval, readable, countMax } = search;
+  const { interval, readable, countMax } = search;
   if (interval !== undefined && hasFewKeys(lessor, index, [interval], countMax)) {
     yield* scanKeys(lessor, index, [interval], search, smallest);
   } else if (interval === undefined && readable !== undefined && hasFewKeys(lessor, index, readable, countMax)) {
@@ -78,23 +78,46 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
   return yield* readPage(lessor, smallest, search);
 }
 
+// ── the filter ──
+
 /** Whether a lease with these keys meets the search. */
 function* matches(id: LeaseId, keys: Sequence<KeyVersion>, search: LeaseSearch, pauses: PauseCounter): Steps<boolean> {
-  const { keys: interval, readable, withoutKeys, isVisible } = search;
-  if (keys.length === 0) return interval === undefined && (readable === undefined || isVisible?.(id) !== false);
-  if (withoutKeys) return false;
-  let meetsInterval = false;
-  for (const { key } of keys) {
-    if (readable !== undefined && !containsKey(readable, key)) return false;
-    meetsInterval ||= interval === undefined || covers(interval, key);
+  if (keys.length === 0) return matchesWithoutKeys(id, search);
+  let hasKeyInInterval = false;
+  for (const version of keys) {
+    if (excludesLease(version, search)) return false;
+    hasKeyInInterval ||= isInInterval(version, search);
     if (pauses.due(slotsPerKey)) yield;
   }
-  return meetsInterval;
+  return hasKeyInInterval;
 }
 
-/** Whether `matches` can reject a lease at all. */
-function isFiltered({ keys, readable, withoutKeys }: LeaseSearch): boolean {
-  return keys !== undefined || readable !== undefined || withoutKeys;
+/** Like `matches`, but does not read all keys if the newest decides. */
+function* leaseMatches(lessor: Lessor, id: LeaseId, search: LeaseSearch, pauses: PauseCounter): Steps<boolean> {
+  if (pauses.due(slotsPerKey)) yield;
+  const [newest, another] = lessor.newestKeysOf(id, 2);
+  if (newest === undefined) return matchesWithoutKeys(id, search);
+  if (excludesLease(newest, search)) return false;
+  if (another === undefined) return isInInterval(newest, search);
+  if (search.readable === undefined && isInInterval(newest, search)) return true;
+  return yield* matches(id, yield* readAllKeys(lessor, id, pauses), search, pauses);
+}
+
+function matchesWithoutKeys(id: LeaseId, { interval, readable, isVisible }: LeaseSearch): boolean {
+  if (interval !== undefined) return false;
+  return readable === undefined || (isVisible?.(id) ?? true);
+}
+
+function excludesLease({ key }: KeyVersion, { withoutKeys, readable }: LeaseSearch): boolean {
+  return withoutKeys || (readable !== undefined && !containsKey(readable, key));
+}
+
+function isInInterval(version: KeyVersion, { interval }: LeaseSearch): boolean {
+  return interval === undefined || covers(interval, version.key);
+}
+
+function isFiltered({ interval, readable, withoutKeys }: LeaseSearch): boolean {
+  return interval !== undefined || readable !== undefined || withoutKeys;
 }
 
 function* readAllKeys(lessor: Lessor, id: LeaseId, pauses: PauseCounter): Steps<Sequence<KeyVersion>> {
@@ -157,17 +180,6 @@ function* scanKeys(
   }
 }
 
-/** Calls `matches` with as few of the lease's keys as decide it. */
-function* leaseMatches(lessor: Lessor, id: LeaseId, search: LeaseSearch, pauses: PauseCounter): Steps<boolean> {
-  const newest = lessor.newestKeysOf(id, 2);
-  const isMatch = yield* matches(id, newest, search, pauses);
-  const hasNoOtherKeys = newest.length < 2;
-  // Another key could be unreadable, or be the first in the interval.
-  const mayChange = isMatch ? search.readable !== undefined : search.keys !== undefined;
-  if (hasNoOtherKeys || !mayChange) return isMatch;
-  return yield* matches(id, yield* readAllKeys(lessor, id, pauses), search, pauses);
-}
-
 function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
   let rest: Interval | undefined = interval;
   while (rest !== undefined) {
@@ -208,12 +220,11 @@ function* readKeysIfMatching(
   search: LeaseSearch,
   pauses: PauseCounter,
 ): Steps<readonly KeyVersion[] | undefined> {
-  const { keys: interval, keysMax } = search;
+  const { interval, keysMax } = search;
   if (pauses.due((1 + keysMax) * slotsPerKey)) yield;
   const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
   if (!isFiltered(search)) return newest;
-  const hasNoOtherKeys = newest.length < keysMax;
-  const allKeys = hasNoOtherKeys ? newest : yield* readAllKeys(lessor, id, pauses);
+  const allKeys = newest.length < keysMax ? newest : yield* readAllKeys(lessor, id, pauses);
   if (!(yield* matches(id, allKeys, search, pauses))) return undefined;
   return interval === undefined ? newest : yield* firstKeysIn(interval, allKeys, keysMax, pauses);
 }
@@ -262,7 +273,6 @@ class SmallestIds {
     return prefix >= this.#afterPrefix && prefix <= this.#lastPrefix;
   }
 
-  /** Whether `add` would accept the id. */
   accepts(id: LeaseId): boolean {
     const unsignedId = BigInt.asUintN(64, id);
     return unsignedId > this.#after && unsignedId <= this.#last;
@@ -273,7 +283,7 @@ class SmallestIds {
     return this.#length === this.#found.length;
   }
 
-  /** Adds an id. Duplicates are allowed. */
+  /** Duplicates are allowed. */
   add(id: LeaseId): void {
     if (this.accepts(id)) this.#found[this.#length++] = BigInt.asUintN(64, id);
   }

@@ -28,7 +28,7 @@ import type { StateMachine } from '../state/state-machine.ts';
 import { invalidationBatch } from '../store/records/meta-record.ts';
 import type { Ports } from './ports.ts';
 
-/** The log is no longer retained for a member that has been silent this long. Loading a snapshot can take seconds. */
+/** The log is no longer retained for a snapshot's receiver that has been silent this long. Loading takes seconds. */
 const silentTicksMax = 100;
 /**
  * Entries up to this fraction of the state's size are retained for a lagging member. They catch it up much faster than

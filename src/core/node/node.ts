@@ -539,13 +539,14 @@ export class Node {
    * valid for one term's leader only, so they are dropped, even if this member leads the new term too.
    */
   #handleLeaderChange(nowMs: ActiveTime): void {
-    this.#demoteIfDeposed(nowMs);
+    this.#followRaftRole(nowMs);
     const hasChanged = this.#clients.redirectIfLeaderChanged(this.raft, nowMs);
     if (hasChanged || this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
   }
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
-  #demoteIfDeposed(nowMs: ActiveTime): void {
+  #followRaftRole(nowMs: ActiveTime): void {
+    this.leaseHistory.observe(this.raft.leader, this.#clock);
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.demoteIfDeposed(), this.raft.term, nowMs);
   }
 
@@ -554,7 +555,7 @@ export class Node {
    * renewal, so the role is checked again immediately before (L3).
    */
   #respondToLeaseQueries(nowMs: ActiveTime): void {
-    this.#demoteIfDeposed(nowMs);
+    this.#followRaftRole(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
@@ -579,7 +580,7 @@ export class Node {
 
   #replaceMachine(machine: StateMachine, nowMs: ActiveTime): void {
     this.#machine = this.#applier.attach(machine);
-    this.#demoteIfDeposed(nowMs);
+    this.#followRaftRole(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();
     if (this.corruptionChecker.suspendReason === undefined) this.watchHub.replaceHistory(machine.history);
     else this.watchHub.replaceCorruptHistory(machine.history);

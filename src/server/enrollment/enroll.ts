@@ -65,15 +65,15 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
       return `another process responds at ${wait.url}, the address of ${name}; correct --name or the cluster file`;
     case 'twoClusters':
       return `the listed members belong to two clusters${seen}; see ${lostMajorityGuide}`;
-    case 'founding':
+    case 'awaitingMembers':
       return `waiting for all members to found the cluster${seen}`;
-    case 'agreement':
+    case 'awaitingAgreement':
       return `all members are empty; waiting for ${undecided(options, answers)} to agree to found, as a member does unless its file has expired by its clock, or an existing cluster dials it`;
     case 'noMajority': {
       const remedy = `start the members that have their data, and check their volumes; see ${lostMajorityGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;
     }
-    case 'mayNotFound': {
+    case 'foundingTimeOver': {
       const cause = `no member with data responds${seen}, and the right of the cluster file to found a cluster has ended`;
       const remedy = "start the members that have their data, and check their volumes and this machine's clock";
       const isNew = `if the cluster has never run, start over (${startOverGuide})`;

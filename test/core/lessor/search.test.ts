@@ -18,13 +18,13 @@ test('leases are ordered by unsigned id and can be filtered by key range or lack
   for (const key of ['b/2', 'a/1', 'b/1']) driver.do(put(key, '', { lease: 5n }));
   driver.do(put('b/3', '', { lease: -1n }));
   const find = (overrides: object) => {
-    const all = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 2 };
+    const all = { interval: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 2 };
     const { leases, next } = runToCompletion(driver.machine.findLeases({ ...all, ...overrides }));
     return [...leases.map(({ id, keyCount, keys }) => [id, keyCount, keys.map(({ key }) => key)]), next];
   };
   expect(find({ countMax: 2 })).toEqual([[2n, 0, []], [5n, 3, ['a/1', 'b/1']], 5n]);
   expect(find({ after: 5n })).toEqual([[-(2n ** 63n), 0, []], [-1n, 1, ['b/3']], 0n]);
-  expect(find({ keys: toInterval('b/', 'b0') })).toEqual([[5n, 3, ['b/1', 'b/2']], [-1n, 1, ['b/3']], 0n]);
+  expect(find({ interval: toInterval('b/', 'b0') })).toEqual([[5n, 3, ['b/1', 'b/2']], [-1n, 1, ['b/3']], 0n]);
   expect(find({ withoutKeys: true })).toEqual([[2n, 0, []], [-(2n ** 63n), 0, []], 0n]);
 });
 
@@ -34,7 +34,7 @@ test('a page ends once its keys reach a megabyte, and the next continues after i
     driver.do({ type: 'grant', id, ttlMs: 1_000 });
     for (const n of [1, 2]) driver.do(put(`${id}${n}`.padEnd(600_000, '.'), '', { lease: id }));
   }
-  const search = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 10 };
+  const search = { interval: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 10 };
   const first = runToCompletion(driver.machine.findLeases(search));
   expect([first.leases.length, first.next]).toEqual([1, 1n]);
   expect(runToCompletion(driver.machine.findLeases({ ...search, after: 2n })).leases.map(({ id }) => id)).toEqual([3n]);
@@ -47,7 +47,7 @@ test('listing all leases of a prefix takes steps in proportion to their number',
       const id = BigInt(n) << 20n;
       driver.entry({ type: 'grant', id, ttlMs: 1_000 }, put(`k/${n}`, '', { lease: id }));
     }
-    const search = { keys: toInterval('k/', 'k0'), countMax: 500, withoutKeys: false, keysMax: 1 };
+    const search = { interval: toInterval('k/', 'k0'), countMax: 500, withoutKeys: false, keysMax: 1 };
     let [steps, found, after] = [0, 0, 0n];
     do {
       const searching = driver.machine.findLeases({ ...search, after });
@@ -64,10 +64,28 @@ test('listing all leases of a prefix takes steps in proportion to their number',
 test('a search for leases without keys omits one that gains a key after the scan, even if it lists no keys', () => {
   const driver = new MachineDriver(new StateMachine());
   for (let id = 1n; id <= 300n; id++) driver.do({ type: 'grant', id, ttlMs: 1_000 });
-  const search = { keys: undefined, after: 0n, countMax: 300, withoutKeys: true, keysMax: 0 };
+  const search = { interval: undefined, after: 0n, countMax: 300, withoutKeys: true, keysMax: 0 };
   const stepCount = [...driver.machine.findLeases(search)].length;
   const searching = driver.machine.findLeases(search);
   for (let step = 0; step < stepCount; step++) searching.next();
   driver.do(put('k', '', { lease: 300n }));
   expect(runToCompletion(searching).leases.at(-1)?.id).toBe(299n);
+});
+
+test('a search omits a lease that loses its readable keys after the scan, unless it is visible without them', () => {
+  const findLastId = (isVisible: boolean): bigint | undefined => {
+    const driver = new MachineDriver(new StateMachine());
+    for (let id = 1n; id <= 300n; id++) {
+      driver.do({ type: 'grant', id, ttlMs: 1_000 });
+      driver.do(put(`k/${id}`, '', { lease: id }));
+    }
+    const scope = { readable: [toInterval('k/', 'k0')], isVisible: () => isVisible };
+    const search = { ...scope, interval: undefined, after: 0n, countMax: 300, withoutKeys: false, keysMax: 10 };
+    const stepCount = [...driver.machine.findLeases(search)].length;
+    const searching = driver.machine.findLeases(search);
+    for (let step = 0; step < stepCount - 1; step++) searching.next();
+    driver.do(put('k/300', ''));
+    return runToCompletion(searching).leases.at(-1)?.id;
+  };
+  expect([findLastId(true), findLastId(false)]).toEqual([300n, 299n]);
 });

@@ -170,7 +170,7 @@ export const authMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/node/space/space.ts',
-        "if (share === 'exceeded' && this.usedBytes < this.#majorityQuotaBytes) return 'exceedsShare';",
+        "if (share === 'exceeded' && usedBytes < writeQuotaBytes) return false;",
         '',
       ),
     ],
@@ -180,7 +180,7 @@ export const authMutants: readonly Mutant[] = [
   {
     id: 'U16',
     what: 'locks get no space beyond the quota',
-    edits: [edit('src/core/node/space/space.ts', "if (share === 'guaranteed') return 'fits';", '')],
+    edits: [edit('src/core/node/space/space.ts', "if (share === 'guaranteed') return true;", '')],
     caughtBy: ['A4'],
     searches: ['scenario:team-fills-space'],
   },

@@ -56,7 +56,7 @@ export const promotedLate = [
   ),
   edit(
     leaderTasks,
-    'if (entry.term !== this.leaderTerm || this.#isPrimary())',
+    "if (entry.term !== this.leaderTerm || this.#phase() === 'primary')",
     'if (this.#wonTerm === 0 || entry.term !== this.#wonTerm || this.primary.term === entry.term)',
   ),
 ];

@@ -31,8 +31,8 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['S13'],
     edit(
       newcomer,
-      '      const isFounder = name < otherName;\n',
-      '      const isFounder = name < otherName;\n      if (isFounder && !isReport(answer) && members.length > 1) continue;\n',
+      '      const answer = answers.get(otherUrl);\n',
+      '      const answer = answers.get(otherUrl);\n      if (!isReport(answer) && members.length > 1) continue;\n',
     ),
   ),
   mutant(
@@ -48,7 +48,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     edit(newcomer, 'wallMs() < foundUntilMs && ', ''),
     edit(
       newcomer,
-      "    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'mayNotFound' });\n",
+      "    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'foundingTimeOver' });\n",
       '',
     ),
   ),
@@ -77,7 +77,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     ['K3', 'S1', 'S15', 'R13', 'R17'],
     edit(
       newcomer,
-      '      const memberId = membership.change === undefined ? this.#agreement.foundingId : this.#id;',
+      '      const memberId = isFirstList ? this.#agreement.foundingId : this.#id;',
       '      const memberId = cluster.occupant || this.#id;',
     ),
   ),

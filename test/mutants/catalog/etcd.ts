@@ -87,8 +87,8 @@ export const etcdMutants: readonly Mutant[] = [
       ...promotedLate,
       edit(
         leaderTasks,
-        '    if (!this.#isPrimary()) return [];\n    // As in etcd, a CORRUPT',
-        '    if (!this.#isPromoted()) return [];\n    // As in etcd, a CORRUPT',
+        "    if (this.#phase() !== 'primary') return [];\n    // As in etcd, a CORRUPT",
+        "    if (this.#phase() === 'unpromoted') return [];\n    // As in etcd, a CORRUPT",
       ),
       edit(leaderTasks, 'decide(this.#raft.term)', 'decide(this.primary.term as Term)'),
       edit(
@@ -162,8 +162,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '    if (!this.#isPrimary()) return [];\n    if (this.ttlHandover.pausesResponses',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary()) return [];\n    if (this.ttlHandover.pausesResponses',
+        "    if (this.#phase() !== 'primary') return [];\n    if (this.ttlHandover.pausesResponses",
+        "    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.#phase() !== 'primary') return [];\n    if (this.ttlHandover.pausesResponses",
       ),
       edit(
         primary,

@@ -86,7 +86,7 @@ export const expiryMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '    const waiting = this.primary.demote();\n',
-        '    if (this.leaderTerm === undefined) return unticketed;\n    const waiting = this.primary.demote();\n',
+        '    if (this.leaderTerm === undefined) return [];\n    const waiting = this.primary.demote();\n',
       ),
     ],
     caughtBy: ['L3', 'L13'],
@@ -219,7 +219,7 @@ export const expiryMutants: readonly Mutant[] = [
         `    const commands = this.primary.decide(leaseMs, dueMs, limits);
     for (const command of commands)
       for (const { id } of command.type === 'expire' ? command.leases : [])
-        this.#leaseHistory.recordRevocation(id, 1, { cause: 'expired', keyCount: 0, revision: 0 }, term, 1);
+        this.#leaseHistory.recordRevocation(id, 1, { cause: 'expired', keyCount: 0, revision: 0 }, this.#raft.term, 1);
 `,
       ),
     ],

@@ -38,7 +38,7 @@ export const modelMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '  demoteIfDeposed(): readonly QueryKey[] {\n',
-        '  demoteIfDeposed(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs, this.#clock.dueMs);\n      this.#isPromoting = true;\n    }\n',
+        '  demoteIfDeposed(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs, this.#clock.dueMs);\n      this.#isSettingDeadlines = true;\n    }\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'R12', 'L13'],

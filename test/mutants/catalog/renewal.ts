@@ -135,7 +135,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M47',
     what: 'a lease is reported gone before the read index is applied',
-    edits: [edit(gate, ' || slot === NO_SLOT || ', ' || ')],
+    edits: [edit(gate, '    if (slot === NO_SLOT) return true;\n', '')],
     caughtBy: ['L2-mirror'],
     searches: ['scenario:model-18', 'sim:usual'],
   },

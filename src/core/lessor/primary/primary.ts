@@ -24,7 +24,14 @@ import { assert } from '../../../base/assert.ts';
 import { NO_SLOT } from '../../../base/collections/id-table.ts';
 import { promotionSliceLeasesMax } from '../../../base/limits.ts';
 import type { Index, Term } from '../../raft/entry.ts';
-import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../store/commands/command.ts';
+import {
+  type Checkpoint,
+  type Clear,
+  type Command,
+  type Expire,
+  type LeaseId,
+  NO_LEASE,
+} from '../../store/commands/command.ts';
 import { CheckpointScheduler } from './checkpoints.ts';
 import { ClearBatcher } from './clears.ts';
 import { checkpointRemainingMs, renewalDeadlineMs, timeToLiveMs } from './deadlines.ts';
@@ -133,6 +140,11 @@ export class Primary<Key> {
     this.#observeMargin(leaderState.expiry.deadlineMsOf(slot), query.receiptMs, grantedMs);
     leaderState.expiry.extendProvisionally(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
     leaderState.checkpoints.onRenewalReceived(slot, query.receiptMs);
+  }
+
+  /** Receives a renewal that must get the response `gone`, as one of an unknown lease does. */
+  refuseRenewal(query: ReceivedQuery<Key>): void {
+    this.#gate.push({ ...query, id: NO_LEASE });
   }
 
   /** Receives a time-to-live query, which waits for a quorum as a renewal does. */

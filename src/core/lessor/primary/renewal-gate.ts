@@ -23,7 +23,6 @@ import { isCaughtUp, type ReceivedQuery } from './received-query.ts';
 /** A blocked renewal of the same lease, a client's revoke, the primary's own expire or clear, or a checkpoint. */
 type Obstacle = 'earlierRenewal' | 'revoke' | 'decision' | 'checkpoint';
 
-/** How many keys of a key-bound lease `#mayLoseLastKey` examines. */
 const keysExaminedMax = 8;
 
 export class RenewalGate<Key> {
@@ -32,7 +31,7 @@ export class RenewalGate<Key> {
   readonly #revokes = new PendingRevokes();
   /** The keys that this leader's unapplied entries may put or delete. */
   #writes = new PendingWrites();
-  /** The leases that exist and have a deferred renewal, which therefore waits for such a write. */
+  /** The leases with a renewal that was deferred for such a write, or behind an earlier renewal. */
   readonly #awaitingWrites = new Set<LeaseId>();
   #applied: Index = 0;
 
@@ -53,6 +52,61 @@ export class RenewalGate<Key> {
   /** Takes the queries whose wait has ended. Each must get a response, or be deferred or blocked. */
   takeReady(): ReceivedQuery<Key>[] {
     return this.#queries.takeReady(this.#applied);
+  }
+
+  // ── the wait for the read index ──
+
+  /**
+   * Whether the query must wait, as a linearizable read does, until all that was committed before it is applied. The
+   * wait can take seconds behind a large write, so most renewals skip it (L19).
+   */
+  needsReadIndex(query: ReceivedQuery<Key>, slot: number): boolean {
+    if (isCaughtUp(query, this.#applied)) return false;
+    const { kind, id } = query;
+    if (kind === 'timeToLive') return true;
+    // The client may know the lease from a follower that has applied the grant first.
+    if (slot === NO_SLOT) return true;
+    // The responses for one lease keep their order.
+    if (this.#queries.hasDeferredRenewal(id)) return true;
+    return this.#mayLoseLastKey(id, slot);
+  }
+
+  /**
+   * A key-bound lease ends with its last key, so it is in danger if unapplied entries may put or delete all its keys.
+   * Only a few are examined. That may overlook a key that is left alone, which merely makes the renewal wait.
+   */
+  #mayLoseLastKey(id: LeaseId, slot: number): boolean {
+    if (!this.#table.isKeyBoundAt(slot)) return false;
+    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
+  }
+
+  deferUntilReadIndex(query: ReceivedQuery<Key>, slot: number): void {
+    this.#queries.defer(query);
+    if (query.kind === 'keepAlive' && slot !== NO_SLOT) this.#awaitingWrites.add(query.id);
+  }
+
+  /** A long command may lie between the grant and a renewal's read index, so the renewal resumes at once (L19). */
+  onGranted(slot: number): void {
+    if (this.#queries.waiting > 0) this.#queries.resumeRenewals(this.#table.idAt(slot));
+  }
+
+  onWriteProposed(command: Command, index: Index): void {
+    this.#writes.onProposed(command, index);
+  }
+
+  /** Advances the applied index. As after a grant, a renewal resumes once the writes to its keys are applied. */
+  appliedTo(index: Index): void {
+    const hasAdvanced = index > this.#applied;
+    this.#applied = index;
+    this.#writes.appliedTo(index);
+    if (!hasAdvanced || this.#awaitingWrites.size === 0) return;
+    for (const id of this.#awaitingWrites) {
+      const slot = this.#table.slotOf(id);
+      const isWaiting = slot !== NO_SLOT && this.#queries.hasDeferredRenewal(id);
+      if (isWaiting && this.#mayLoseLastKey(id, slot)) continue;
+      this.#awaitingWrites.delete(id);
+      this.#queries.resumeRenewals(id);
+    }
   }
 
   // ── the wait for an obstacle ──
@@ -98,60 +152,6 @@ export class RenewalGate<Key> {
     this.#revokes.onApplied(id);
     const slot = this.#table.slotOf(id);
     if (slot !== NO_SLOT) this.unblock(slot);
-  }
-
-  // ── the wait for the read index ──
-
-  /**
-   * Whether the query must wait, as a linearizable read does, until all that was committed before it is applied. That
-   * can take seconds behind a large write, so a renewal does it only if `findObstacle` cannot decide (L19). That sees
-   * revokes and the primary's own commands, but no unapplied grant, and no write that ends a key-bound lease.
-   */
-  needsReadIndex(query: ReceivedQuery<Key>, slot: number): boolean {
-    if (isCaughtUp(query, this.#applied)) return false;
-    const { kind, id } = query;
-    // A lease that is unknown here may be known to its client, from a follower that has applied the grant first. And a
-    // renewal must not overtake a deferred one of its lease.
-    if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
-    return this.#mayLoseLastKey(id, slot);
-  }
-
-  /**
-   * A key-bound lease ends with its last key, so it is in danger if unapplied entries may put or delete all its keys.
-   * Only a few are examined. That may overlook a key that is left alone, which merely makes the renewal wait.
-   */
-  #mayLoseLastKey(id: LeaseId, slot: number): boolean {
-    if (!this.#table.isKeyBoundAt(slot)) return false;
-    return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
-  }
-
-  deferUntilReadIndex(query: ReceivedQuery<Key>, slot: number): void {
-    this.#queries.defer(query);
-    if (query.kind === 'keepAlive' && slot !== NO_SLOT) this.#awaitingWrites.add(query.id);
-  }
-
-  /** A long command may lie between the grant and a renewal's read index, so the renewal resumes at once (L19). */
-  onGranted(slot: number): void {
-    if (this.#queries.waiting > 0) this.#queries.resumeRenewals(this.#table.idAt(slot));
-  }
-
-  /** Records the keys that a proposed command may put or delete. */
-  onWriteProposed(command: Command, index: Index): void {
-    this.#writes.onProposed(command, index);
-  }
-
-  /** Advances the applied index. As after a grant, a renewal resumes once the writes to its keys are applied. */
-  appliedTo(index: Index): void {
-    const hasAdvanced = index > this.#applied;
-    this.#applied = index;
-    this.#writes.appliedTo(index);
-    if (!hasAdvanced || this.#awaitingWrites.size === 0) return;
-    for (const id of this.#awaitingWrites) {
-      const slot = this.#table.slotOf(id);
-      if (slot !== NO_SLOT && this.#queries.hasDeferredRenewal(id) && this.#mayLoseLastKey(id, slot)) continue;
-      this.#awaitingWrites.delete(id);
-      this.#queries.resumeRenewals(id);
-    }
   }
 
   // ── all waits ──

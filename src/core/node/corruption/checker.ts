@@ -7,23 +7,14 @@
  *   never computed from the memory, so it would not show a bit that has flipped in an untouched value.
  * - Raft finds that the leader's log contradicts entries that this member has committed.
  *
- * In each case service is *suspended*: the member neither serves nor leads. The node also suspends it for a state that
- * is merely missing.
- *
- *     cause                                       clients get   the state is   until
- *     the state is wrong (the first two cases)    corrupt       discarded      a snapshot is installed
- *     the state was lost, or freed for memory     noLeader      missing        a snapshot is installed
- *     the history has diverged (the third case)   corrupt       kept           for good: the member *halts*
- *
- * A halted member's state is valid, and may be the only copy of acknowledged writes. No alarm enters the log, so the
- * other members keep serving.
+ * In each case service is *suspended*: the member neither serves nor leads (`Condition`).
  * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9 (no unauthenticated
  * peer stops a member).
  */
 
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../../base/limits.ts';
 import { type ActiveTime, DISTANT_PAST } from '../../lessor/primary/time.ts';
-import type { MemberId, Term } from '../../raft/entry.ts';
+import type { Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { InvalidKind } from '../../raft/types.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
@@ -39,6 +30,14 @@ import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-sc
 
 /** The error that clients get while service is suspended. `noLeader` is the one on which they try another member. */
 export type SuspendReason = 'corrupt' | 'noLeader';
+
+/**
+ * - `wrong`: a digest or the memory check has failed. The state is invalid until a snapshot replaces it.
+ * - `missing`: the state was lost, or freed for memory, until a snapshot. `wrongThenMissing` if it was wrong before.
+ * - `diverged`: the member has *halted* for good. Its state is valid, may be the only copy of acknowledged writes, and
+ *   is kept. A halt raises no alarm, so the other members keep serving.
+ */
+type Condition = 'serving' | 'wrong' | 'missing' | 'wrongThenMissing' | 'diverged';
 
 export class CorruptionChecker {
   /** Called synchronously when service is suspended. It must not call back into the node. */
@@ -57,9 +56,7 @@ export class CorruptionChecker {
    * would discard the state. So only the next `tick`, which runs between entries, adds it to the comparison.
    */
   #ownReport: DigestReport | undefined;
-  #suspendReason: SuspendReason | undefined;
-  /** Whether the next snapshot replaces a state that was found to be wrong, even if that has been dropped since. */
-  #awaitsRepair = false;
+  #condition: Condition = 'serving';
   readonly #memoryCheck: MemoryCheckScheduler;
   /** Set from a failed check of the memory until a snapshot replaces the state. */
   #isMemoryCorrupt = false;
@@ -83,23 +80,23 @@ export class CorruptionChecker {
     this.#memoryCheck = new MemoryCheckScheduler(checkOptions);
   }
 
-  /** The reason why this member serves no clients, or undefined if it does. */
   get suspendReason(): SuspendReason | undefined {
-    return this.#suspendReason;
+    if (this.#condition === 'serving') return undefined;
+    return this.#condition === 'missing' || this.#condition === 'wrongThenMissing' ? 'noLeader' : 'corrupt';
   }
 
-  /**
-   * Does the periodic work. On the leader, that includes asking all members for their digests when a comparison is due.
-   */
   tick(machine: StateMachine, nowMs: ActiveTime): void {
     if (this.#ownReport !== undefined) this.#handleMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
     this.#ownReport = undefined;
     this.#raiseAlarms(machine, nowMs);
-    if (this.#suspendReason !== undefined) return;
+    if (this.#condition !== 'serving') return;
     this.#checkMemory(machine, nowMs);
     this.#handleDispute(nowMs);
     const index = this.#comparison.maybeBegin(nowMs);
-    if (index === undefined) return;
+    if (index !== undefined) this.#requestDigests(index, machine);
+  }
+
+  #requestDigests(index: Index, machine: StateMachine): void {
     const { id: from, term, configuration } = this.#raft;
     for (const to of [...configuration.voters, ...configuration.learners]) {
       if (to !== from) this.#ports.peers.send(to, { type: 'digestRequest', from, to, term, index });
@@ -110,7 +107,7 @@ export class CorruptionChecker {
 
   receive(message: DigestMessage, machine: StateMachine): void {
     const { type, from, term } = message;
-    if (term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    if (term !== this.#raft.term || this.#condition !== 'serving') return;
     if (type === 'digestResponse') {
       if (this.#raft.role === 'leader') this.#handleMismatches(this.#comparison.record(from, message));
       return;
@@ -143,14 +140,14 @@ export class CorruptionChecker {
   /** Stops serving and replicating for good, and keeps the state and the log. */
   halt(): void {
     this.#raft.halt();
-    // `noLeader` must remain, because it tells the API that the state is missing. The API would otherwise authenticate
-    // callers against an empty state, in which authentication is disabled.
-    this.#stopServing(this.#suspendReason ?? 'corrupt');
+    // A missing state must remain known as such. The API would otherwise authenticate callers against an empty state,
+    // in which authentication is disabled.
+    this.#stopServing(this.#condition === 'serving' ? 'diverged' : this.#condition);
   }
 
   /** Whether this member's state may be sent as a snapshot. Even a leader that serves waits for the others' digests. */
   maySendSnapshot(nowMs: ActiveTime): boolean {
-    return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
+    return this.#condition === 'serving' && this.#comparison.maySendSnapshot(nowMs);
   }
 
   /** Call it when the backend fails verification, because it may have been written from corrupt memory. */
@@ -172,10 +169,9 @@ export class CorruptionChecker {
     this.#ownReport = undefined;
     this.#isMemoryCorrupt = false;
     this.#memoryCheck.cancel();
-    if (this.#suspendReason === undefined || this.#raft.isHalted) return;
-    if (this.#awaitsRepair) this.#ports.report({ type: 'repaired' });
-    this.#awaitsRepair = false;
-    this.#suspendReason = undefined;
+    if (this.#condition === 'serving' || this.#raft.isHalted) return;
+    if (this.#wasWrong()) this.#ports.report({ type: 'repaired' });
+    this.#condition = 'serving';
     this.#clients.resume();
   }
 
@@ -187,7 +183,7 @@ export class CorruptionChecker {
     this.#request = undefined;
     const { from: to, term } = request;
     // The digest is unavailable if the request arrived after a later entry was applied.
-    if (index > request.index || term !== this.#raft.term || this.#suspendReason !== undefined) return;
+    if (index > request.index || term !== this.#raft.term || this.#condition !== 'serving') return;
     const report = { index, entryTerm, digest: machine.digest() };
     this.#lastReport = { ...report, term };
     if (to === this.#raft.id) this.#ownReport = report;
@@ -221,7 +217,7 @@ export class CorruptionChecker {
 
   /**
    * Continues the check of this member's memory. A failure proves a local fault without a comparison, and raises no
-   * alarm. The state is then discarded, but only once another member can replace it.
+   * alarm. Until another member can replace the state, it is the only copy, and this member keeps serving.
    */
   #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
     if (!this.#isMemoryCorrupt) {
@@ -236,24 +232,26 @@ export class CorruptionChecker {
   #discardState(diagnostic: Diagnostic): void {
     this.#backendWriter.invalidate();
     this.#ports.report(diagnostic);
-    this.#awaitsRepair = true;
-    this.#suspend('corrupt');
+    this.#suspend('wrong');
   }
 
-  /** Suspends a member that has no state. Its clients get the error `noLeader`, so that they try another member. */
   suspendForMissingState(): void {
-    this.#suspend('noLeader');
+    this.#suspend(this.#wasWrong() ? 'wrongThenMissing' : 'missing');
+  }
+
+  #wasWrong(): boolean {
+    return this.#condition === 'wrong' || this.#condition === 'wrongThenMissing';
   }
 
   /** Stops serving, leading and applying until a snapshot is installed. */
-  #suspend(reason: SuspendReason): void {
+  #suspend(condition: Condition): void {
     this.#raft.discardState();
-    this.#stopServing(reason);
+    this.#stopServing(condition);
   }
 
-  #stopServing(reason: SuspendReason): void {
-    this.#suspendReason = reason;
-    this.#clients.rejectAll(reason);
+  #stopServing(condition: Condition): void {
+    this.#condition = condition;
+    this.#clients.rejectAll(this.suspendReason as SuspendReason);
     this.onSuspended();
   }
 

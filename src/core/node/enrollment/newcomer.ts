@@ -10,7 +10,6 @@
  * 4. All members are empty, so the *founder*, whose name sorts first, creates the cluster. Each of the others gives it
  *    a random *founding ID* for the first member list, and later finds that ID there by rule 1.
  *
- * `FoundingAgreement` explains why two founders cannot both succeed.
  * Invariants: S13 (one cluster per cluster file), S14 (only arrivals replace members), R13 (no participation after data
  * loss).
  */
@@ -56,12 +55,10 @@ export interface Enrollment {
 export type Wait =
   /** `url` is where the member with this name was found or is still connected from. */
   | { readonly type: 'wait'; readonly cause: 'nameInUse' | 'addressInUse'; readonly url: string }
-  /**
-   * `twoClusters`: the leaders of two clusters respond. `noMajority`: some member has data, but none leads.
-   * `mayNotFound`: the time to found a cluster is over. `founding`: a member is missing, or another is the founder.
-   * `agreement`: all are empty, but not all may take part in a founding.
-   */
-  | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' | 'mayNotFound' | 'founding' | 'agreement' };
+  /** `noMajority`: some member has data, but none leads. */
+  | { readonly type: 'wait'; readonly cause: 'twoClusters' | 'noMajority' }
+  /** All members that respond are empty. A member other than the founder stays at `awaitingMembers`. */
+  | { readonly type: 'wait'; readonly cause: 'foundingTimeOver' | 'awaitingMembers' | 'awaitingAgreement' };
 
 export type Decision =
   | Enrollment
@@ -81,7 +78,8 @@ interface RunningMember {
 }
 
 /**
- * A founding takes three polls:
+ * Answers arrive at different times, and a member may agree to another founder after its answer. So the founder needs
+ * the same IDs twice, which shows that all had agreed to it at one moment (`FoundingAgreement`):
  *
  *     poll   phase        the others' answers    decision
  *     1      status       empty                  repeat, and ask for IDs from now on
@@ -170,20 +168,21 @@ export class Newcomer {
     const nowMs = this.options.monotonicMs();
     for (const [url, ms] of this.#dialedMs) if (nowMs - ms >= dialPeriodMs) this.#dialedMs.delete(url);
     const decided = this.#findEnrollment(running) ?? this.#findConflict(answers) ?? this.#claim(running);
-    const { decision, founding } = decided === undefined ? this.#found(answers) : withoutFounding(decided);
+    const { decision, founding } = decided === undefined ? this.#tryFounding(answers) : withoutFounding(decided);
     this.#founding = founding;
     this.#isEnrolled = decision.type === 'enrolled';
     return decision;
   }
 
   /**
-   * Looks for this newcomer in the member lists: by its founding ID in a cluster's first list, which has no `change`,
-   * and by the ID of its claim in a later one. No member has ever run with either ID, because a stored founding ID is
-   * deleted before the first start. There are thus no votes to forget, and even an old list will do.
+   * Looks for this newcomer in the member lists. The founder enrolls in `#tryFounding`, so a first list can have this
+   * newcomer only by its founding ID. A later list has the ID of its claim.
+   * No member has run with either ID, so it cannot have lost votes or entries, and a stale list is safe (R13).
    */
   #findEnrollment(running: readonly RunningMember[]): Enrollment | undefined {
     for (const { cluster, membership } of running) {
-      const memberId = membership.change === undefined ? this.#agreement.foundingId : this.#id;
+      const isFirstList = membership.change === undefined;
+      const memberId = isFirstList ? this.#agreement.foundingId : this.#id;
       if (memberId !== undefined && membership.members.some(({ id }) => id === memberId)) {
         return { type: 'enrolled', clusterId: cluster.id, memberId, membership };
       }
@@ -215,34 +214,34 @@ export class Newcomer {
   }
 
   /** Takes the founder through the polls of a `Founding` (S13). */
-  #found(answers: Answers): PollResult {
-    const { hasData, foundUntilMs, wallMs } = this.options;
+  #tryFounding(answers: Answers): PollResult {
+    const { name, listed, hasData, foundUntilMs, wallMs } = this.options;
     const someHaveData = hasData || [...answers.values()].some((each) => isReport(each) && each.state !== 'empty');
     if (someHaveData) return withoutFounding({ type: 'wait', cause: 'noMajority' });
-    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'mayNotFound' });
-    const members = this.#firstMemberList(answers);
-    if (members === undefined) return withoutFounding({ type: 'wait', cause: 'founding' });
-    if (!this.#mayFound()) return withoutFounding({ type: 'wait', cause: 'agreement' });
+    if (wallMs() >= foundUntilMs) return withoutFounding({ type: 'wait', cause: 'foundingTimeOver' });
+    const isFounder = listed.keys().every((other) => name <= other);
+    const members = isFounder ? this.#firstMemberList(answers) : undefined;
+    if (members === undefined) return withoutFounding({ type: 'wait', cause: 'awaitingMembers' });
+    if (!this.#mayFound()) return withoutFounding({ type: 'wait', cause: 'awaitingAgreement' });
 
     const previous = this.#founding;
     const ids = members.map(({ id }) => id);
     const founding: Founding = { phase: 'collecting', ids };
     const isUnchanged = previous.phase === 'collecting' && previous.ids.join() === ids.join();
     if (!isUnchanged) return { decision: { type: 'repeat' }, founding };
-    if (ids.includes(NO_MEMBER)) return { decision: { type: 'wait', cause: 'agreement' }, founding };
+    if (ids.includes(NO_MEMBER)) return { decision: { type: 'wait', cause: 'awaitingAgreement' }, founding };
     const { clusterId, membership } = initialMembership(clusterToken, members);
     return { decision: { type: 'enrolled', clusterId, memberId: this.#id, membership }, founding };
   }
 
-  /** Returns undefined if this newcomer is not the founder, or a member has not answered. */
+  /** Returns undefined if a member has not answered. */
   #firstMemberList(answers: Answers): { id: MemberId; name: string; peerUrls: string[] }[] | undefined {
     const { name, url, listed } = this.options;
     const members = [{ id: this.#id, name, peerUrls: [url] }];
     for (const [otherName, otherUrl] of listed) {
       if (otherName === name) continue;
       const answer = answers.get(otherUrl);
-      const isFounder = name < otherName;
-      if (!isFounder || !isReport(answer) || answer.name !== otherName) return undefined;
+      if (!isReport(answer) || answer.name !== otherName) return undefined;
       members.push({ id: answer.foundingId ?? NO_MEMBER, name: otherName, peerUrls: [otherUrl] });
     }
     return members;

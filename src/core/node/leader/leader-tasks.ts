@@ -9,12 +9,7 @@
  *     40 s   a new leader        continues with 20 s instead of 60 s
  *     45 s   a renewal           `clear` removes the checkpoint; the response waits for that commit
  *
- * Every member therefore has a `LeaderTasks`, in case it leads next. The sections below do the following:
- *
- * - They promote and demote the primary as leadership changes.
- * - They pass renewals and time-to-live queries to the primary, each with the round that will confirm the leader.
- * - They collect the commands that the leader proposes by itself: the primary's, and `MaintenanceCommands`.
- * - They tell these two, and the `LeaseHistory`, what has been proposed and applied.
+ * Every member therefore has a `LeaderTasks`, in case it leads next.
  *
  * Invariants: L3 (only confirmed leaders expire leases), L4 (timely expiry), L7 (failover adds bounded lease time), L12
  * (pauses expire no renewed lease), L13 (expiry applies only in its term), L17 (nothing expires during a freeze), S16
@@ -34,7 +29,7 @@ import type { Raft } from '../../raft/raft.ts';
 import { mayHoldLostLock } from '../../state/recovery-wait.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
 import { type Caller, internalCaller } from '../../store/commands/caller.ts';
-import { type Command, type LeaseId, NO_LEASE, type Origin } from '../../store/commands/command.ts';
+import type { Command, LeaseId, Origin } from '../../store/commands/command.ts';
 import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
 import type { ForwardQueries, LeaseQuery, PeerResponse } from '../peer-message.ts';
@@ -47,6 +42,13 @@ import { TtlHandover } from './ttl-handover.ts';
 
 /** Identifies a query by its sender, which may be this member. */
 export type QueryKey = Origin;
+
+/**
+ * - `unpromoted`: a follower, or a leader that has yet to apply its predecessors' entries.
+ * - `primary`: it responds to queries and decides commands.
+ * - `deposed`: Raft has ended its term. Until `demoteIfDeposed`, the primary only learns of applied entries.
+ */
+type Phase = 'unpromoted' | 'primary' | 'deposed';
 
 type LeaseClock = Omit<LessorClock, 'advance'>;
 
@@ -77,8 +79,7 @@ export class LeaderTasks {
   readonly #recovery: Recovery;
   readonly #maintenance: MaintenanceCommands;
   readonly #commitDelay = new CommitDelay();
-  /** Whether the primary has yet to give every lease a deadline. */
-  #isPromoting = false;
+  #isSettingDeadlines = false;
   /** The queries that wait to join a round, because they arrived in this turn or before the promotion. */
   #unticketed: ReceivedQuery<QueryKey>[] = [];
   /** `Raft.rejoinCount` when the checkpoints were last repeated, or undefined if they were not since the promotion. */
@@ -116,14 +117,9 @@ export class LeaderTasks {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
 
-  /** True from the promotion to the demotion, which can come a moment after Raft has deposed this member. */
-  #isPromoted(): boolean {
-    return this.primary.term !== undefined;
-  }
-
-  /** Whether this member is promoted and not deposed, so that it may act as the primary. */
-  #isPrimary(): boolean {
-    return this.#isPromoted() && this.primary.term === this.leaderTerm;
+  #phase(): Phase {
+    if (this.primary.term === undefined) return 'unpromoted';
+    return this.primary.term === this.leaderTerm ? 'primary' : 'deposed';
   }
 
   /**
@@ -131,16 +127,14 @@ export class LeaderTasks {
    * have committed, and is promoted (L3). `termBefore` is the previous entry's term.
    */
   promoteIfDue(entry: Entry, termBefore: Term): void {
-    if (entry.term !== this.leaderTerm || this.#isPrimary()) return;
-    // After a loss of history, as in a restore from a backup, a lock's checkpoint may predate a renewal, and some
-    // leases must not be renewed. Applying `beginWait` removes those checkpoints and makes `mayHoldLostLock` true of
-    // those leases, so the promotion waits for that entry (S16).
+    if (entry.term !== this.leaderTerm || this.#phase() === 'primary') return;
+    // After a restore from a backup, a lock's checkpoint may predate a renewal. `beginWait` removes it first (S16).
     if (this.#recovery.isPending(this.#machine)) return;
     const { leaseMs, dueMs } = this.#clock;
     // TTLs from the previous leader count only if its log ended here when it sent them.
     const previousLogEnd = { index: entry.index - 1, term: termBefore };
     this.primary.promote(entry.term, previousLogEnd, leaseMs, dueMs);
-    this.#isPromoting = true;
+    this.#isSettingDeadlines = true;
     // A renewal that arrived in time may have waited for longer than its TTL, while the earlier entries were applied.
     // Counted from its arrival, the lease would be due at once, so it counts from now (L12).
     for (const query of this.#unticketed) query.receiptMs = leaseMs;
@@ -149,14 +143,13 @@ export class LeaderTasks {
     this.#nextRepeatMs = dueMs;
   }
 
-  /** Whether the promotion is complete, so that every lease has a deadline. */
   get knowsAllDeadlines(): boolean {
-    return this.#isPrimary() && !this.#isPromoting;
+    return this.#phase() === 'primary' && !this.#isSettingDeadlines;
   }
 
   /** Sets the deadlines of the next slice of leases, if any is left. */
   continuePromotion(): void {
-    if (this.#isPromoting) this.#isPromoting = !this.primary.continuePromotion(this.#clock.leaseMs);
+    if (this.#isSettingDeadlines) this.#isSettingDeadlines = !this.primary.continuePromotion(this.#clock.leaseMs);
   }
 
   /**
@@ -164,14 +157,17 @@ export class LeaderTasks {
    * message or tick can end the leadership, so call this before using the primary after one.
    */
   demoteIfDeposed(): readonly QueryKey[] {
-    this.#leaseHistory.observe(this.#raft.leader, this.#clock);
-    const unticketed = this.leaderTerm === undefined ? this.#unticketed.splice(0).map(({ key }) => key) : [];
-    if (!this.#isPromoted() || this.#isPrimary()) return unticketed;
+    const waiting = this.#phase() === 'deposed' ? this.#demote() : [];
+    if (this.leaderTerm !== undefined) return waiting;
+    return waiting.concat(this.#unticketed.splice(0).map(({ key }) => key));
+  }
+
+  #demote(): QueryKey[] {
     const waiting = this.primary.demote();
     this.#maintenance.onDemoted();
-    this.#isPromoting = false;
+    this.#isSettingDeadlines = false;
     this.ttlHandover.onDemoted();
-    return [...waiting, ...unticketed];
+    return waiting;
   }
 
   // ── renewals and time-to-live queries ──
@@ -187,7 +183,7 @@ export class LeaderTasks {
    */
   receiveQueries({ from, term, boot, queries }: ForwardQueries, ports: Pick<Ports, 'peers'>): void {
     if (this.leaderTerm === term) {
-      const readIndex = this.#isPrimary() ? this.#raft.readIndexWithoutRound(from) : undefined;
+      const readIndex = this.#phase() === 'primary' ? this.#raft.readIndexWithoutRound(from) : undefined;
       for (const query of queries) {
         const received = this.#receive(from, boot, query, readIndex);
         if (readIndex === undefined) this.#unticketed.push(received);
@@ -216,7 +212,7 @@ export class LeaderTasks {
 
   /** Whether the node should ask Raft for a round, and pass its ticket to `assignTicket`. */
   get needsTicket(): boolean {
-    return this.#unticketed.length > 0 && this.#isPrimary();
+    return this.#unticketed.length > 0 && this.#phase() === 'primary';
   }
 
   /** Passes the waiting queries to the primary, which responds once Raft has confirmed this ticket. */
@@ -232,14 +228,14 @@ export class LeaderTasks {
     const { scalars, lessor } = this.#machine;
     if (query.kind === 'timeToLive') this.primary.timeToLive(query);
     // A lease from before a loss of history may have a lock of which the cluster knows nothing. Its holder must give
-    // that up, so the renewal names no lease, and gets the response that the lease is gone (S16).
-    else if (mayHoldLostLock(scalars, lessor, query.id)) this.primary.renew({ ...query, id: NO_LEASE });
+    // that up (S16).
+    else if (mayHoldLostLock(scalars, lessor, query.id)) this.primary.refuseRenewal(query);
     else this.primary.renew(query);
   }
 
   /** Returns the responses that can be sent now, in order. */
   takeResponses(): AddressedResponse<QueryKey>[] {
-    if (!this.#isPrimary()) return [];
+    if (this.#phase() !== 'primary') return [];
     if (this.ttlHandover.pausesResponses) return [];
     this.primary.commitTo(this.#raft.commit);
     return this.primary.takeResponses(this.#clock.leaseMs);
@@ -250,9 +246,9 @@ export class LeaderTasks {
   /** Returns the commands to propose now. Each must be passed to either `onProposed` or `onProposalDropped`. */
   decide(): Command[] {
     this.#mayDecide = false;
-    if (!this.#isPrimary()) return [];
+    if (this.#phase() !== 'primary') return [];
     // As in etcd, a CORRUPT alarm blocks all changes to keys and leases, so an `expire` would only be rejected.
-    const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
+    const mayExpire = !this.#machine.alarms.has('corrupt') && !isFrozen(this.#machine.scalars);
     const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
     const { leaseMs, dueMs } = this.#clock;
     this.#repeatCheckpointsIfRejoined(dueMs);
@@ -279,10 +275,6 @@ export class LeaderTasks {
     this.#nextRepeatMs = addMs(dueMs, repeatIntervalMs);
   }
 
-  #isFrozen(): boolean {
-    return isFrozen(this.#machine.scalars);
-  }
-
   /**
    * The caller to record with a command from `decide`. Clients can send `compact` too, so every member checks its
    * caller's permission when it applies one. The leader's own must pass that check.
@@ -306,7 +298,7 @@ export class LeaderTasks {
 
   onCommandApplied(command: Command): void {
     this.#maintenance.onCommandApplied(command);
-    if (!this.#isPromoted()) return;
+    if (this.#phase() === 'unpromoted') return;
     if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
     else if (isPrimaryCommand(command)) this.primary.onCommandApplied(command);
     this.#mayDecide ||= isPrimaryCommand(command) || mayAllowMaintenance(command);
@@ -335,7 +327,7 @@ export class LeaderTasks {
   }
 
   appliedTo(index: Index): void {
-    if (this.#isPromoted()) this.primary.appliedTo(index, this.#clock.leaseMs);
+    if (this.#phase() !== 'unpromoted') this.primary.appliedTo(index, this.#clock.leaseMs);
   }
 
   // ── what the node asks in each turn ──
@@ -345,7 +337,7 @@ export class LeaderTasks {
    * keep a command from being proposed. Otherwise an unapplied entry may have disarmed that alarm already.
    */
   get hasLatestState(): boolean {
-    return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
+    return this.#phase() === 'primary' && this.#machine.appliedIndex === this.#raft.commit;
   }
 
   /** Whether clients write faster than old versions of keys are removed, so that their commands must wait. */
@@ -356,7 +348,7 @@ export class LeaderTasks {
   /** Whether this turn has reached a limit on its work, so that the next should follow at once. */
   get hasLeftoverWork(): boolean {
     return (
-      this.#isPromoting ||
+      this.#isSettingDeadlines ||
       this.primary.hasPendingWork ||
       (this.primary.hasResponses && !this.ttlHandover.pausesResponses)
     );
@@ -369,10 +361,12 @@ export class LeaderTasks {
 
   /** Schedules a turn for a clear, a deadline or a sweep that is due before the next tick. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    if (!this.#isPromoted()) return;
+    if (this.#phase() === 'unpromoted') return;
     const { dueMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
-    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
+    const deadlineMs = isFrozen(this.#machine.scalars)
+      ? undefined
+      : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
     if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
     const sweepMs = this.#maintenance.dueInMs();
     if (sweepMs !== undefined) ports.wakeIn(sweepMs);

@@ -28,32 +28,11 @@ const capacityPeriodMs = 5_000;
 const changesPerCompactionMax = 4 * sweepChangesMax;
 
 export interface HistoryBounds {
-  /** The smallest quota of any voter. */
   readonly quotaBytes: number;
   /** The state size that the disks and the memory can hold. */
   readonly capacityBytes: number;
   /** Whether a shortage already stops writes. */
   readonly isStopped: boolean;
-}
-
-/**
- * History must fit every voter's disk, but only a majority's free space, which other programs can take.
- *
- * Installing a snapshot needs a second copy of the state, so only half of the disk space counts. For a state of 1 GB
- * on a disk of 21 GB, of which 8 GB are free and 1 GB is the reserve:
- *
- *     capacity        8 GB     1 + 8 - 1, where the shortage would begin
- *     safe capacity   4 GB     half of that
- *     disk capacity   10 GB    about (21 - 1) / 2, the safe capacity if no other program used the disk
- */
-export function historyCapacityBytes(
-  majoritySafeBytes: number,
-  smallestDiskBytes: number,
-  isOwnDiskFull: boolean,
-): number {
-  // Only the leader's bounds lead to a compaction. If another program has filled its disk completely, that would lose
-  // history without freeing anything, so free space then sets no bound.
-  return isOwnDiskFull ? smallestDiskBytes : Math.min(majoritySafeBytes, smallestDiskBytes);
 }
 
 export class HistoryLimit {

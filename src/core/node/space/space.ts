@@ -1,15 +1,15 @@
 /**
  * Decides what a lack of space means for the cluster (docs/internals/space.md). Members exchange their `SpaceStatus` in
- * health reports, and every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its
- * cause.
+ * health reports, and every decision follows from the latest ones.
  *
- * The leader rejects commands that grow the state for two causes, and members then show a NOSPACE alarm. Deletes,
+ * The leader rejects commands that grow the state for three causes, and members then show a NOSPACE alarm. Deletes,
  * revokes and expiry always pass.
  *
  * - A *shortage*: a member has less free disk space or memory than its reserve (`LocalSpace`). While a majority has
  *   room, that member only gives up leadership and sends its clients elsewhere. Otherwise writes stop.
  * - The *quota*, a configured limit on the state's size. The first command that does not fit raises the alarm, and
  *   smaller ones are then rejected too, until enough is free (`QuotaAlarm`).
+ * - A *stored alarm*, which a client has raised. Only this one is replicated, and lasts until it is disarmed.
  *
  * If the users are divided into *teams*, `Shares` also keeps each team within its *share* of the space.
  *
@@ -30,7 +30,8 @@ import type { SpaceReport } from '../input.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
-import { type HistoryBounds, HistoryLimit, historyCapacityBytes } from './history-limit.ts';
+import { type ClusterLimits, clusterLimits } from './cluster-limits.ts';
+import { HistoryLimit } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
 import { QuotaAlarm } from './quota-alarm.ts';
 import { Shares, type TeamSize } from './shares.ts';
@@ -52,14 +53,12 @@ export class Space {
   readonly #raft: Raft;
   readonly #health: Pick<Health, 'peers' | 'sendReports'>;
   readonly #machine: () => StateMachine;
-  /** Each member has its own `options.quotaBytes`. Commands are checked against the largest that a majority allows. */
-  #majorityQuotaBytes: number;
-  /** A member's *capacity* is the state size at which its shortage begins. This is the largest that a majority has. */
-  #majorityCapacityBytes = Number.POSITIVE_INFINITY;
+  /** Whether history counts as used space, because `HistoryLimit` may not compact it. */
+  readonly #countsHistory: boolean;
+  #limits: ClusterLimits;
   /** The voters with a shortage if no majority has room, and otherwise none. */
   #blockingMembers: readonly MemberId[] = [];
   #hasMajorityRoom = true;
-  /** The number of Raft ticks so far. */
   #ticks = 0;
   /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
@@ -69,9 +68,10 @@ export class Space {
     this.#raft = raft;
     this.#health = health;
     this.#machine = machine;
-    this.#majorityQuotaBytes = options.quotaBytes;
+    this.#countsHistory = options.limitsHistory === false;
     this.#quotaAlarm = new QuotaAlarm(options.electionTicks, () => health.sendReports());
     this.historyLimit = new HistoryLimit(ports);
+    this.#limits = clusterLimits(this.status, [this.status], this.local.isDiskExhausted);
   }
 
   get status(): SpaceStatus {
@@ -86,9 +86,9 @@ export class Space {
     };
   }
 
-  /** The size that is compared with the quota. History counts only if `HistoryLimit` may not compact it. */
+  /** The size that is compared with the quota. */
   get usedBytes(): number {
-    return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
+    return this.#countsHistory ? this.#machine().sizeBytes : this.#machine().liveBytes;
   }
 
   /**
@@ -97,7 +97,8 @@ export class Space {
    */
   get isNearQuota(): boolean {
     return (
-      this.usedBytes + ampleQuotaBytes > this.#majorityQuotaBytes || this.#shares()?.isAmple(ampleQuotaBytes) === false
+      this.usedBytes + ampleQuotaBytes > this.#limits.writeQuotaBytes ||
+      this.#shares()?.isAmple(ampleQuotaBytes) === false
     );
   }
 
@@ -106,7 +107,7 @@ export class Space {
     return this.#shares()?.sizes() ?? [];
   }
 
-  /** Why commands that grow the state are rejected, apart from an operator's alarm. */
+  /** Why commands that grow the state are rejected, apart from a stored alarm. */
   get alarmCause(): 'shortage' | 'quota' | undefined {
     if (this.#blockingMembers.length > 0) return 'shortage';
     return this.#quotaAlarm.isRaised ? 'quota' : undefined;
@@ -151,9 +152,7 @@ export class Space {
     this.#ticks++;
     this.local.tick(nowMs);
     this.#updateMajority();
-    this.#majorityQuotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
-    this.#majorityCapacityBytes = majorityValue(this.#ofVoters('capacityBytes', Infinity));
-    if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
+    this.#updateLimits(nowMs);
     // Only a leader replicates. Followers keep the list too, so that none begins its term by sending a snapshot to a
     // member that has no room for it.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
@@ -161,7 +160,7 @@ export class Space {
       this.#quotaAlarm.tickAsFollower();
       return;
     }
-    this.#quotaAlarm.tickAsLeader(this.usedBytes, this.#majorityQuotaBytes, nowMs);
+    this.#quotaAlarm.tickAsLeader(this.usedBytes, this.#limits.writeQuotaBytes, nowMs);
     if (this.local.shortage !== undefined && this.#hasMajorityRoom) this.#transferLeadership();
   }
 
@@ -172,51 +171,48 @@ export class Space {
   admit(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
     if (newBytes === 0) return true;
-    if (this.#areWritesStopped(command, isLatest)) return false;
+    if (this.alarmCause === 'shortage') return false;
+    // An unapplied entry could have disarmed a stored alarm.
+    if (isLatest && this.#machine().alarms.checkCommand(command) === 'noSpace') return false;
     const bytes = newBytes + rewrittenBytes(command, this.#machine().valueBytes);
-    const verdict = this.#judgeSize(command, bytes);
-    if (verdict === 'exceedsQuota') this.#quotaAlarm.onExceeded(bytes, this.usedBytes, this.#majorityQuotaBytes);
-    return verdict === 'fits';
-  }
-
-  /**
-   * Whether there is a shortage, or a NOSPACE alarm that a client has raised. That one is stored in the state, and an
-   * unapplied entry could have disarmed it, so it counts only if `isLatest`.
-   */
-  #areWritesStopped(command: Command, isLatest: boolean): boolean {
-    return this.alarmCause === 'shortage' || (isLatest && this.#machine().alarms.checkCommand(command) === 'noSpace');
-  }
-
-  /** The first rule that applies decides. */
-  #judgeSize(command: Command, bytes: number): 'fits' | 'exceedsShare' | 'exceedsQuota' | 'alarmIsRaised' {
+    const { usedBytes } = this;
+    const { writeQuotaBytes } = this.#limits;
     const share = this.#judgeShare(command, bytes);
     // Each team has a little space for leases and locks that it gets even beyond the quota.
-    if (share === 'guaranteed') return 'fits';
+    if (share === 'guaranteed') return true;
     // A team that exceeds its share is rejected without an alarm, which would stop the other teams too. But if the
     // whole quota is used, they cannot write either, and the alarm is due.
-    if (share === 'exceeded' && this.usedBytes < this.#majorityQuotaBytes) return 'exceedsShare';
-    if (this.usedBytes + bytes >= this.#majorityQuotaBytes) return 'exceedsQuota';
-    return this.#quotaAlarm.isRaised ? 'alarmIsRaised' : 'fits';
+    if (share === 'exceeded' && usedBytes < writeQuotaBytes) return false;
+    if (usedBytes + bytes < writeQuotaBytes) return !this.#quotaAlarm.isRaised;
+    this.#quotaAlarm.onExceeded(bytes, usedBytes, writeQuotaBytes);
+    return false;
   }
 
   #judgeShare(command: Command, bytes: number): ReturnType<Shares['judge']> {
     const shares = this.#shares();
     if (shares === undefined) return 'within';
-    // This shortcut saves examining the command if every team has room for it. During the alarm that is necessary all
-    // the same, because only a `guaranteed` command passes.
-    if (!this.#quotaAlarm.isRaised && shares.isAmple(bytes)) return 'within';
-    return shares.judge(command, bytes);
+    // During the alarm only a `guaranteed` command passes, so each must be examined.
+    const mustExamine = this.#quotaAlarm.isRaised || !shares.isAmple(bytes);
+    return mustExamine ? shares.judge(command, bytes) : 'within';
   }
 
   /** Undefined without teams. */
   #shares(): Shares | undefined {
     const machine = this.#machine();
     if (machine.teamUsage.teams.size === 0) return undefined;
-    return new Shares(
-      machine,
-      Math.min(this.#majorityQuotaBytes, this.#majorityCapacityBytes),
-      this.#options.limitsHistory === false,
+    return new Shares(machine, this.#limits.sharedBytes, this.#countsHistory);
+  }
+
+  #updateLimits(nowMs: ActiveTime): void {
+    const { id, configuration } = this.#raft;
+    const own = this.status;
+    const reports = configuration.voters.map((each) =>
+      each === id ? own : this.#health.peers.get(each)?.report?.space,
     );
+    this.#limits = clusterLimits(own, reports, this.local.isDiskExhausted);
+    if (this.#countsHistory) return;
+    const { historyQuotaBytes: quotaBytes, historyCapacityBytes: capacityBytes } = this.#limits;
+    this.historyLimit.setBounds({ quotaBytes, capacityBytes, isStopped: this.alarmCause === 'shortage' }, nowMs);
   }
 
   #updateMajority(): void {
@@ -236,29 +232,6 @@ export class Space {
     const peer = this.#health.peers.get(member);
     if (this.#raft.isStalled(member)) return false;
     return peer === undefined || (peer.shortage === undefined && peer.canStore);
-  }
-
-  /** A compaction cannot be undone, so a voter that has not reported its free space is assumed to have enough. */
-  #historyBounds(): HistoryBounds {
-    const majoritySafeBytes = majorityValue(this.#ofVoters('safeCapacityBytes', Infinity));
-    const smallestDiskBytes = Math.min(...this.#ofVoters('diskCapacityBytes'));
-    return {
-      quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
-      capacityBytes: historyCapacityBytes(majoritySafeBytes, smallestDiskBytes, this.local.isDiskExhausted),
-      isStopped: this.alarmCause === 'shortage',
-    };
-  }
-
-  /**
-   * Returns a field of each voter's last report, even if that voter is down. A voter that has never reported has the
-   * value `assumed`, or else this member's.
-   */
-  #ofVoters(field: Exclude<keyof SpaceStatus, 'shortage' | 'rejectedBytes'>, assumed?: number): number[] {
-    const { id, configuration } = this.#raft;
-    const own = this.status[field];
-    return configuration.voters.map((voter) =>
-      voter === id ? own : (this.#health.peers.get(voter)?.report?.space?.[field] ?? assumed ?? own),
-    );
   }
 
   /**
@@ -283,9 +256,4 @@ export class Space {
       this.#nextTransferTick = this.#ticks + transferIntervalTimeouts * this.#options.electionTicks;
     }
   }
-}
-
-/** The highest value that a majority has or exceeds. */
-function majorityValue(values: readonly number[]): number {
-  return values.toSorted((a, b) => b - a)[Math.floor(values.length / 2)] ?? Number.POSITIVE_INFINITY;
 }

@@ -21,7 +21,7 @@ export function leaseListService(api: Api): ServiceMethods {
     '/leasehold.v1.Lease/List': encodedUnary(wire.ListRequest, async (message, ctx) => {
       const { key, rangeEnd, withoutKeys } = message;
       const search = {
-        keys: key.length === 0 ? undefined : toInterval(byteString(key), byteString(rangeEnd)),
+        interval: key.length === 0 ? undefined : toInterval(byteString(key), byteString(rangeEnd)),
         // The cursor that the previous page returned as `next`.
         after: toBigInt(message.after),
         countMax: clampLimit(message.limit, { byDefault: 1_000, max: 10_000 }),

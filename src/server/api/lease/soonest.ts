@@ -85,7 +85,7 @@ async function findCandidates(member: Member, countMax: number, ctx: CallContext
   const scope = searchScope(state.authorizer, ctx);
   if (scope.readable === undefined) return await findAmongAll(member, ctx);
   await member.whenFullyApplied();
-  const search = { keys: undefined, ...scope, after: 0n, countMax: candidatesMax, withoutKeys: false, keysMax: 0 };
+  const search = { interval: undefined, ...scope, after: 0n, countMax: candidatesMax, withoutKeys: false, keysMax: 0 };
   const { leases, next } = await scheduler.runSteps('bulk', state.findLeases(search), ctx.peer);
   const own = leases.map(({ id }) => id);
   if (next === 0n) return { ids: own, exact: true, count: own.length };

@@ -33,8 +33,8 @@ export function checkLeaseListing(seed: number): void {
   }
   const alwaysLive = new Set(live);
   const found = new Set<bigint>();
-  const keys = seed % 2 === 1 ? toInterval('k', 'l') : undefined;
-  let search: LeaseSearch = { keys, after: 0n, countMax: 2_000, withoutKeys: false, keysMax: 1 };
+  const interval = seed % 2 === 1 ? toInterval('k', 'l') : undefined;
+  let search: LeaseSearch = { interval, after: 0n, countMax: 2_000, withoutKeys: false, keysMax: 1 };
   do {
     const steps = driver.machine.findLeases(search);
     let step = steps.next();
