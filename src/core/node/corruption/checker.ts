@@ -251,6 +251,8 @@ export class CorruptionChecker {
 
   #stopServing(condition: Condition): void {
     this.#condition = condition;
+    // A mismatch found later would discard a state that a halt must keep, or hide that the state is missing.
+    this.#ownReport = undefined;
     this.#clients.rejectAll(this.suspendReason as SuspendReason);
     this.onSuspended();
   }
