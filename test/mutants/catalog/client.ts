@@ -218,7 +218,14 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H21',
     what: 'a batch without any result is taken as not sent',
-    edits: [edit('src/client/transport/batch.ts', "failure.sent ? 'inDoubt' : 'unsent'", "'unsent'")],
+    edits: [
+      edit('src/client/transport/batch.ts', "failure.sent ? 'inDoubt' : 'unsent'", "'unsent'"),
+      edit(
+        'src/client/transport/batch.ts',
+        "failure === undefined) return 'inDoubt';",
+        "failure === undefined) return stream.hasResponded ? 'inDoubt' : 'unsent';",
+      ),
+    ],
     caughtBy: ['K7', 'V14'],
     searches: busySearches,
   },
