@@ -16,7 +16,7 @@
 import { addHeld, type HeldTime } from '../../client/listing/held.ts';
 import { listJobs } from '../../client/listing/job-scan.ts';
 import { type JobInfo, type JobStatus, jobStatus } from '../../client/listing/job-status.ts';
-import { clusterTimeMs, jobLockName, parseJobKey } from '../../client/listing/jobs.ts';
+import { clusterTimeMs, jobLockName, jobRecordKey, parseJobKey } from '../../client/listing/jobs.ts';
 import { parsePartitionKey } from '../../client/listing/partition-keys.ts';
 import { type PartitionGroup, toPartitionGroups } from '../../client/listing/partitions.ts';
 import { type LockParticipant, type LockQueue, QueueBuilder, type StoredKey } from '../../client/listing/queues.ts';
@@ -121,12 +121,14 @@ export async function takeSurvey(prefix: string, isLocal: boolean, previous: Sur
   const jobs = findJobs(all, queues, nowMs);
   // A job's lock is shown with its job, and not among the locks.
   for (const { lock } of jobs) if (lock !== undefined) queues.delete(lock.name);
+  const completeJobs = isComplete ? jobs : jobs.filter((job) => !isCutOff(job, all.at(-1)?.text ?? ''));
   const locks = await addTimes([...queues.values()], isLocal);
   // A group that has lost its last instance has no keys. If no recent survey saw it, only the history still shows it.
   const needsHistory = prefix === '' && isComplete && nowMs - (previous?.nowMs ?? 0) > surveyGapMsMax;
   // The rest of the survey is of use without the history.
   const departures = needsHistory ? await findDepartures(Number(revision)).catch(() => []) : [];
-  return { locks, jobs, groups: findGroups(all, previous, departures, nowMs, isComplete), nowMs, isComplete, entries };
+  const groups = findGroups(all, previous, departures, nowMs, isComplete);
+  return { locks, jobs: completeJobs, groups, nowMs, isComplete, entries };
 }
 
 /** Reads one lock, which may be that of a job or a partition. `lock` is undefined if it has no holder. */
@@ -270,6 +272,11 @@ function findJobs(entries: readonly Entry[], queues: ReadonlyMap<string, LockQue
     const isRunningLong = runningMs >= longHoldMs && (isUnusual || (lock !== undefined && isContended(lock)));
     return { ...job, fullName: job.namespace + job.name, status: jobStatus(job, nowMs), isRunningLong, lock };
   });
+}
+
+/** Whether the survey ended before the job's record, which is the last of its keys. Its status could then be wrong. */
+function isCutOff({ namespace, name }: Job, lastKey: string): boolean {
+  return lastKey.startsWith(namespace + jobLockName(name)) && lastKey < namespace + jobRecordKey(name);
 }
 
 /**
