@@ -200,7 +200,7 @@ function copyTls(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
   const { ca, cert, key, serverName, verify } = tls;
   const entries = Object.entries({ ca, cert, key, serverName, verify });
-  return Object.fromEntries(entries.filter(([name]) => name in tls));
+  return Object.fromEntries(entries.filter(([name]) => name in Object(tls)));
 }
 
 /** Missing fields are accepted: they often come from environment variables that are unset without authentication. */

@@ -28,3 +28,8 @@ test.each([
 test('in a chaos test, a client may choose among the supplied endpoints', () => {
   expect(resolveOptions({ endpoints: ['http://127.0.0.1:2', '127.0.0.1:3'] }, chaos).endpoints).toEqual([supplied[1]]);
 });
+
+test('`tls: true` means `tls: {}` in the thread of maxBlocked too', () => {
+  const { thread } = resolveOptions({ endpoints: ['127.0.0.1:3'], tls: true as never, maxBlocked: '9s' }, {});
+  expect(thread?.fixedOptions.tls).toEqual({});
+});
