@@ -60,14 +60,9 @@ export interface RenewalPartner {
 
 /** The maximum time between comparisons of the two clocks. No timer fires when a machine resumes from suspension. */
 const clockCheckIntervalMs = 1_000;
-/** The wall clock jumped if it gained more than this on the monotonic clock. */
-const clockJumpThresholdMs = 20;
 /** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
-/**
- * The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a
- * renewal period.
- */
+/** A renewal may stay in flight for this fraction of a renewal period. */
 const unansweredPeriodsMax = 0.75;
 /** How long a stream without leases stays open for new ones. */
 const idleTimeoutMs = 1_000;
@@ -82,11 +77,8 @@ export class Renewer {
   readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
   #flushScheduled = false;
-  /** The wall clock minus the monotonic clock, as `#checkWallClock` last recorded it. */
-  #wallAheadMs: number;
   /** When the last lease was removed, in monotonic ms. */
   #idleSinceMs = 0;
-  /** The timer last fired late, and its work was postponed. */
   #postponed = false;
   #closed = false;
   #lastError: LeaseError | undefined;
@@ -97,8 +89,6 @@ export class Renewer {
     this.#schedule = new RenewalSchedule(context.clock);
     this.#deadlines = new DeadlineChecks(context.clock);
     this.#timer = new WakeTimer(context.clock, (lateMs) => this.#tick(lateMs));
-    const { monotonicMs, wallMs } = readClocks(context.clock);
-    this.#wallAheadMs = wallMs - monotonicMs;
     onAbort(context.closed, () => this.#close());
   }
 
@@ -118,9 +108,10 @@ export class Renewer {
 
   /** Adds a listener and keeps the lease alive until `untrack`. Reports it lost immediately if the client is closed. */
   track(id: bigint, listener: LeaseListener, { confirmation, isResumed, timeoutMs }: TrackOptions): TrackedLease {
-    const granted = isResumed ? undefined : confirmation?.sent;
+    const isNewGrant = confirmation !== undefined && !isResumed;
+    if (isNewGrant) this.#loseIfRegranted(id, confirmation.sent);
     // Several listeners can share one lease.
-    const lease = this.#findUnlessRegranted(id, granted) ?? this.#createLease(id, timeoutMs);
+    const lease = this.#leases.get(id) ?? this.#createLease(id, timeoutMs);
     lease.listeners.push(listener);
     if (this.#closed) {
       this.#markLost(lease, 'closed');
@@ -155,15 +146,10 @@ export class Renewer {
     lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, waitedMs + timeoutMs);
   }
 
-  /**
-   * Returns the tracked lease with this ID. If the ID was granted again after that tracking began, the tracked lease
-   * must have expired or been revoked. It is then marked lost, and not returned.
-   */
-  #findUnlessRegranted(id: bigint, granted: Instant | undefined): TrackedLease | undefined {
-    const lease = this.#leases.get(id);
-    if (lease === undefined || granted === undefined || lease.since.monotonicMs >= granted.monotonicMs) return lease;
-    this.#markLost(lease, this.#notFoundReason(lease));
-    return undefined;
+  /** An ID can be granted only if it is free. So a lease that was tracked under it before that grant has ended. */
+  #loseIfRegranted(id: bigint, granted: Instant): void {
+    const earlier = this.#leases.get(id);
+    if (earlier !== undefined && earlier.since.monotonicMs < granted.monotonicMs) this.reportNotFound(earlier);
   }
 
   /** Removes a listener, which gets no more calls. After the last one, the lease is no longer renewed and expires. */
@@ -191,6 +177,7 @@ export class Renewer {
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
   renew(lease: TrackedLease): void {
     if (lease.removed) return;
+    // The caller waits for it, so `spreadMissedRenewals` must not delay it after a reconnection.
     lease.requireRenewal(this.#nextBatch());
     this.#enqueue(lease);
   }
@@ -200,7 +187,7 @@ export class Renewer {
     if (!lease.removed) this.#extend(lease, sent, ttlMs);
   }
 
-  /** Marks a lease lost because another RPC returned `lease_not_found`. */
+  /** Marks a lease lost because a member has reported it missing. */
   reportNotFound(lease: TrackedLease, reason = this.#notFoundReason(lease)): void {
     if (!lease.removed) this.#markLost(lease, reason);
   }
@@ -225,12 +212,12 @@ export class Renewer {
     if (lease === undefined) return;
     this.#lastError = undefined;
     lease.noteResponse(batch);
-    // Another renewal was required while this one was in flight. It can be sent now.
+    // `#takeBatch` has held a renewal back while this one was in flight, possibly for an earlier lease with this ID.
     if (lease.requiresRenewal) this.#enqueue(lease);
-    // A batch from before this lease was tracked has renewed an earlier lease with the same ID.
+    // A response for such an earlier lease says nothing about this one.
     if (batch.number < lease.firstBatch) return;
     if (ttlMs <= 0) {
-      this.#markLost(lease, this.#notFoundReason(lease));
+      this.reportNotFound(lease);
       return;
     }
     this.#extend(lease, batch.sent, ttlMs);
@@ -311,49 +298,39 @@ export class Renewer {
 
   #tick(lateMs: number): void {
     this.partner?.receive();
-    const { monotonicMs: nowMs, wallMs } = readClocks(this.#context.clock);
-    this.#checkWallClock(wallMs - nowMs);
-    // Losses come first. As in `held`, a lease past its safe deadline is lost, even if a response waits in the socket.
+    const now = readClocks(this.#context.clock);
+    const nowMs = now.monotonicMs;
+    if (this.#deadlines.takeClockJump(now)) {
+      for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#deadlines.schedule(lease);
+    }
+    // Losses come first. A lease past its safe deadline is lost, even if a response that is still unread would save it.
     this.#deadlines.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     // If the process was paused, responses may be waiting in the socket. They are read before the member is judged.
     // This is not done twice in a row, or a process whose timers are always late would never renew.
-    if (lateMs > pauseThresholdMs && !this.#postponed) this.#postponeRenewals(nowMs, lateMs);
-    else this.#sendDueRenewals(nowMs);
-  }
-
-  #postponeRenewals(nowMs: number, pausedMs: number): void {
-    this.#postponed = true;
-    this.#stream.extendDeadline(pausedMs);
-    this.#timer.schedule(nowMs + graceMs);
-  }
-
-  /** Also abandons a stream whose responses are overdue, and stops one that has been idle for long. */
-  #sendDueRenewals(nowMs: number): void {
-    this.#postponed = false;
-    const responseDeadlineMs = this.#stream.responseDeadlineMs();
-    if (responseDeadlineMs !== undefined && responseDeadlineMs <= nowMs) {
-      this.#stream.abandon('the member stopped responding');
+    this.#postponed = lateMs > pauseThresholdMs && !this.#postponed;
+    if (this.#postponed) {
+      this.#stream.extendDeadline(lateMs);
+      this.#timer.schedule(nowMs + graceMs);
+      return;
     }
-    this.#schedule.readyDue(nowMs, (lease) => {
-      const unansweredMs = nowMs - (this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs);
-      if (unansweredMs > unansweredPeriodsMax * periodMs(lease.ttlMs)) this.#stream.abandon('a renewal timed out');
-    });
+    this.#abandonIfSilent(nowMs);
+    this.#schedule.readyDue(nowMs, (lease) => this.#abandonIfUnanswered(lease, nowMs));
     this.#flush();
     if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();
     this.#scheduleTimer();
   }
 
-  /**
-   * Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. The machine may have
-   * been suspended, which stops the monotonic clock and its timers while TTLs keep running on the members.
-   */
-  #checkWallClock(aheadMs: number): void {
-    const gainMs = aheadMs - this.#wallAheadMs;
-    const hasJumped = gainMs > clockJumpThresholdMs;
-    // A small gain is not recorded, so that several add up to a jump.
-    if (hasJumped || gainMs <= 0) this.#wallAheadMs = aheadMs;
-    if (!hasJumped) return;
-    for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#deadlines.schedule(lease);
+  #abandonIfSilent(nowMs: number): void {
+    const deadlineMs = this.#stream.responseDeadlineMs();
+    if (deadlineMs !== undefined && deadlineMs <= nowMs) this.#stream.abandon('the member stopped responding');
+  }
+
+  /** A member that responds for other leases is not silent, but may still leave the renewal of this one unanswered. */
+  #abandonIfUnanswered(due: TrackedLease, nowMs: number): void {
+    const batch = this.#stream.inFlightBatch(due.id);
+    if (batch !== undefined && nowMs - batch.sent.monotonicMs > unansweredPeriodsMax * periodMs(due.ttlMs)) {
+      this.#stream.abandon('a renewal timed out');
+    }
   }
 
   /** Sets the timer for the next renewal, deadline or timeout. */

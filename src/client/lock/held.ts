@@ -10,7 +10,9 @@
  * | Someone else deletes its key.         | A watch on the key   | Rejects with `not_held`   |
  * | It is held for longer than `maxHold`. | `MaxHold`            | Rejects with `not_held`   |
  *
- * Then `#beginRelease` deletes the key. The holder calls `release` even after a loss, because the key may still exist
+ * A revocation both loses the lease and deletes the key. Whichever is reported first gives the error.
+ *
+ * Then `#releaseOnce` deletes the key. The holder calls `release` even after a loss, because the key may still exist
  * and the session is still in use. Only after `maxHold` does the client begin the release for the holder.
  *
  * After a pause of the process, timers fire late, and the holder could act on a lock that has passed on. So whatever
@@ -31,6 +33,7 @@ import type { DeletionCause } from '../watch/causes.ts';
 import { type KeyDeletion, watchForDeletion } from '../watch/deletion.ts';
 import type { Subscription } from '../watch/subscription.ts';
 import type { AcquiredKey } from './candidate-key.ts';
+import type { Removal } from './cleanup.ts';
 import { MaxHold } from './max-hold.ts';
 import type { QueueParts } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
@@ -47,16 +50,17 @@ interface HoldOptions {
 
 interface Loss {
   readonly type: 'lost';
+  readonly cause: LockLossMessage['cause'];
   readonly error: LeaseError;
   /** The lock was lost because the client was closed. */
   readonly isByClose: boolean;
-  /** The limit of `maxHold`, if exceeding it is the cause. */
-  readonly exceededMs: number | undefined;
 }
 
 type State =
   | { readonly type: 'held' }
   | { readonly type: 'released' }
+  /** The holder has released it, and the request to delete the key has failed. */
+  | { readonly type: 'releaseFailed' }
   /** The holder has released it, and the response showed that someone else had deleted the key before. */
   | { readonly type: 'releasedTooLate'; readonly error: LeaseError }
   | Loss;
@@ -87,10 +91,9 @@ export class Held implements AsyncDisposable {
   readonly #acquiredAt: Instant | undefined;
 
   #state = heldState;
-  /** Controls `signal`. Created on first use. */
+  /** Controls `signal`. Created on first use. Only `interrupt` aborts it before the lock ends. */
   #abort: AbortController | undefined;
 
-  // What reports a loss.
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
   #watchTimer: Timer | undefined;
@@ -101,12 +104,12 @@ export class Held implements AsyncDisposable {
 
   /** The result of the release, once that has begun. */
   #release: Promise<void> | undefined;
-  /** The last request to delete the key has failed, so `release` may send another. */
-  #canRetryRelease = false;
-
-  // Only for `leasectl`.
+  /**
+   * A lost lock's key may still exist, and this client then deletes it. In the history, that would look like an
+   * ordinary release. So the client first writes this value, from which `leasectl why` learns of the loss.
+   */
+  #lastValue: Uint8Array | undefined;
   #deletionCause: DeletionCause | undefined;
-  #endCountsAsLoss = false;
 
   /** @internal Use `client.lock`. */
   constructor(parts: QueueParts, acquired: AcquiredKey, { watchDelayMs, identity, lock }: HoldOptions = {}) {
@@ -119,7 +122,7 @@ export class Held implements AsyncDisposable {
     if (channels.hold.hasSubscribers) this.#acquiredAt = readClocks(parts.context.clock);
     const { session } = acquired.handle;
     // If the lease is already lost, this ends the lock at once, and no watch is needed.
-    this.#unsubscribe = onAbort(session.signal, () => this.#lose('lease', lostError(session.signal)));
+    this.#unsubscribe = onAbort(session.signal, () => this.#onLeaseLost());
     if (this.#state.type !== 'held') return;
     this.#stopThreadWatch = parts.renewer.partner?.watchKey?.(acquired, (deletion) => this.#onDeleted(deletion));
     if (watchDelayMs === undefined) this.#watchKey();
@@ -185,14 +188,14 @@ export class Held implements AsyncDisposable {
    * request. Otherwise further calls return the first result.
    */
   release(settings: CallSettings = {}): Promise<void> {
-    if (this.#canRetryRelease) this.#release = this.#retryRelease(settings);
-    this.checkForLoss();
-    return this.#beginRelease(settings);
+    if (this.#state.type !== 'releaseFailed') return this.#releaseOnce(settings);
+    this.#release = this.#retryRelease(settings);
+    return this.#release;
   }
 
   /** Like `release`, but never rejects, so that it cannot mask an error from the enclosing block. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await (this.#release ?? this.release()).catch(() => {});
+    await this.#releaseOnce().catch(() => {});
   }
 
   /**
@@ -208,7 +211,7 @@ export class Held implements AsyncDisposable {
       throw error;
     }
     // If only the request fails, the lock was held to the end, and the deletion is retried in the background.
-    await (this.#release ?? this.release()).catch(() => {});
+    await this.#releaseOnce().catch(() => {});
     const state = this.#state;
     if (state.type === 'lost' || state.type === 'releasedTooLate') throw lostDuringCallbackError(state.error);
     return result;
@@ -235,8 +238,7 @@ export class Held implements AsyncDisposable {
   /** @internal Ends the lock if the clocks show that the lease has timed out, or that `maxHold` has passed. */
   protected checkForLoss(): void {
     // Reading the session's signal checks the deadline. The listener on that signal may not have run yet.
-    const signal = this.#state.type === 'held' ? this.acquired.handle.session.signal : undefined;
-    if (signal?.aborted === true) this.#lose('lease', lostError(signal));
+    if (this.#state.type === 'held' && this.acquired.handle.session.signal.aborted) this.#onLeaseLost();
     this.#maxHold?.check();
   }
 
@@ -246,6 +248,12 @@ export class Held implements AsyncDisposable {
     this.checkForLoss();
     if (this.#state.type !== 'held') return;
     this.#watch = watchForDeletion(this.parts.watchPool, this.acquired, (deletion) => this.#onDeleted(deletion));
+  }
+
+  #onLeaseLost(): void {
+    const { lease, signal } = this.acquired.handle.session;
+    if (lease.lost === 'unreachable') this.countEndAsLoss();
+    this.#lose('lease', lostError(signal));
   }
 
   #onDeleted({ cause, unlockedBy }: KeyDeletion): void {
@@ -258,10 +266,10 @@ export class Held implements AsyncDisposable {
   }
 
   /** Has no effect if the lock has already ended. */
-  #lose(cause: LockLossMessage['cause'], error: LeaseError, exceededMs?: number): void {
+  #lose(cause: LockLossMessage['cause'], error: LeaseError): void {
     if (this.#state.type !== 'held') return;
     const isByClose = this.parts.context.closed.aborted && this.acquired.handle.session.lease.lost === 'closed';
-    this.#end({ type: 'lost', error, isByClose, exceededMs });
+    this.#end({ type: 'lost', cause, error, isByClose });
     this.#publishLoss(cause, error);
   }
 
@@ -286,7 +294,9 @@ export class Held implements AsyncDisposable {
   // Deleting the key.
 
   /** Only the first call has an effect. Later ones return the same result. */
-  #beginRelease(settings: CallSettings): Promise<void> {
+  #releaseOnce(settings: CallSettings = {}): Promise<void> {
+    // If `maxHold` has just passed, this check itself begins the release (`exceedMaxHold`).
+    this.checkForLoss();
     if (this.#release !== undefined) return this.#release;
     this.stopMaxHold();
     // `#releaseHeld` aborts the signal at once, and a listener may call `release`. So the result is stored first.
@@ -301,8 +311,7 @@ export class Held implements AsyncDisposable {
     const start = readClocks(context.clock);
     const { remaining } = this.acquired.handle.session.lease;
     this.#end(releasedState);
-    const removal = this.#endCountsAsLoss ? { ...this.acquired, lastValue: this.#lostValue() } : this.acquired;
-    const keyExisted = await cleanup.remove(removal, settings).catch((error) => this.#failRelease(error));
+    const keyExisted = await cleanup.remove(this.#removal(), settings).catch((error) => this.#failRelease(error));
     // A missing key means that another client deleted it, unless the release took so long that the lease may have
     // expired meanwhile. The work had finished by then, so that is no error.
     if (keyExisted || elapsedMs(context.clock, start) >= remaining) return;
@@ -313,34 +322,26 @@ export class Held implements AsyncDisposable {
   }
 
   /** Deletes the key, in case it still exists, and rejects with the reason for the loss. */
-  async #releaseLost({ error, isByClose, exceededMs }: Loss): Promise<never> {
+  async #releaseLost({ cause, error, isByClose }: Loss): Promise<never> {
     const { context, cleanup } = this.parts;
-    const removal = cleanup.remove({ ...this.acquired, lastValue: this.#lostValue() }).catch(() => {});
+    const removal = cleanup.remove(this.#removal()).catch(() => {});
     // Only after `maxHold` is the deletion worth a wait. Otherwise the key is gone, or the cluster is out of reach.
-    if (exceededMs !== undefined) await withinMs(context.clock, exceededRemovalMsMax, removal);
+    if (cause === 'maxHold') await withinMs(context.clock, exceededRemovalMsMax, removal);
     throw isByClose ? releaseAfterCloseError(error) : error;
   }
 
   async #retryRelease(settings: CallSettings): Promise<void> {
-    this.#canRetryRelease = false;
-    await this.parts.cleanup.delete(this.acquired, settings).catch((error) => this.#failRelease(error));
+    this.#state = releasedState;
+    await this.parts.cleanup.delete(this.#removal(), settings).catch((error) => this.#failRelease(error));
   }
 
   #failRelease(error: unknown): never {
-    this.#canRetryRelease = true;
+    if (this.#state.type === 'released') this.#state = { type: 'releaseFailed' };
     throw error;
   }
 
-  /**
-   * A lost lock's key may still exist, and this client then deletes it. In the history, that would look like an
-   * ordinary release. So the client first writes this value, from which `leasectl why` learns of the loss. Undefined if
-   * no such value is needed.
-   */
-  #lostValue(): Uint8Array | undefined {
-    const maxHoldMs = this.#state.type === 'lost' ? this.#state.exceededMs : undefined;
-    if (maxHoldMs !== undefined) return encodeIdentity({ ...this.#identity, maxHoldMs });
-    const isLost = this.#endCountsAsLoss || this.acquired.handle.session.lease.lost === 'unreachable';
-    return isLost && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
+  #removal(): Removal {
+    return this.#lastValue === undefined ? this.acquired : { ...this.acquired, lastValue: this.#lastValue };
   }
 
   // The option `maxHold`. Whoever acquires the lock starts it, because a job counts it only from the start of its run.
@@ -360,19 +361,20 @@ export class Held implements AsyncDisposable {
     return this.#maxHold === undefined ? work() : this.#maxHold.waitFor(work());
   }
 
-  /** @internal Ends the lock and deletes its key, because it was held for longer than `ms`. */
+  /** @internal Ends the lock and deletes its key. Called by `MaxHold`, or by the timer of `leasectl lock`. */
   exceedMaxHold(ms: number): void {
     this.stopMaxHold();
-    this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`), ms);
+    if (this.#state.type === 'held') this.#lastValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
+    this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
     // A lock that was already lost is released too. Its callback may hang and never release it, and its session would
     // then stay in use for ever.
-    this.#beginRelease({}).catch(() => {});
+    this.#releaseOnce().catch(() => {});
     this.#maxHold?.stopWaiting(lostDuringCallbackError(notHeldError(this.#state)));
   }
 
   /** @internal Whether `maxHold` is what ended the lock. */
   get hasExceededMaxHold(): boolean {
-    return this.#state.type === 'lost' && this.#state.exceededMs !== undefined;
+    return this.#state.type === 'lost' && this.#state.cause === 'maxHold';
   }
 
   // For partitions and `leasectl`.
@@ -388,24 +390,22 @@ export class Held implements AsyncDisposable {
   }
 
   /**
-   * @internal `leasectl lock` stops its command shortly before the lease times out, when the lock is still held. It
-   * calls this so that the history shows the end of the lock as a loss (see `#lostValue`).
+   * @internal Has the history show the end of the lock as a loss. `leasectl lock` calls this when it stops its command
+   * shortly before the lease times out, although the lock is still held.
    */
   countEndAsLoss(): void {
-    this.#endCountsAsLoss = true;
+    if (this.#identity !== undefined) this.#lastValue ??= encodeIdentity({ ...this.#identity, lost: true });
   }
 
   /**
-   * @internal If the lock was lost, writes `#lostValue` to the key and deletes it. This is for `leasectl lock`, which
+   * @internal If the lock was lost, writes `#lastValue` to the key and deletes it. This is for `leasectl lock`, which
    * ends its session instead of calling `release`. Never rejects.
    */
   async recordLoss(settings: CallSettings): Promise<void> {
+    this.checkForLoss();
     // `exceedMaxHold` has begun a release, which writes the value itself.
     if (this.hasExceededMaxHold) return await this[Symbol.asyncDispose]();
-    const lastValue = this.#lostValue();
-    if (lastValue !== undefined) {
-      await this.parts.cleanup.delete({ ...this.acquired, lastValue }, settings).catch(() => {});
-    }
+    if (this.#lastValue !== undefined) await this.parts.cleanup.delete(this.#removal(), settings).catch(() => {});
   }
 }
 

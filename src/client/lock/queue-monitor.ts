@@ -11,9 +11,7 @@
  *   hands the lock over to it, with no further call.
  * - Far from the front, it watches a few keys some places ahead. When one is deleted, the next cycle begins.
  *
- * Whenever the monitor may have missed something, it ends the cycle, and so reads again. It finds such cases by
- * comparing tokens with revisions: a waiter's *token* is the revision that created its key, so a read at that revision
- * or a later one has seen the key.
+ * Whenever the monitor may have missed something, it ends the cycle, and so reads again.
  * Invariants: F8 (semaphores respect their limit), F9 (lock modes exclude each other), V9 (lock waiters eventually
  * acquire), V14 (unused locks are granted).
  */
@@ -35,6 +33,7 @@ import type { QueueKey, Revisions } from './queue-txns.ts';
 
 /** A request whose key is in the queue. */
 export interface QueuedRequest extends QueueKey {
+  /** The revision that created its key. */
   readonly token: bigint;
   /** Names the lock or election in warnings. */
   readonly subject: string;
@@ -55,21 +54,15 @@ interface MonitorParts {
   readonly blockerChecks: BlockerChecks;
 }
 
-/** A cycle that has made its read, and waits. */
-interface Watching {
-  readonly distance: 'near' | 'far';
-  /** The waiter whose blockers it awaits first. */
-  readonly waiter: Waiter;
-  /** The revision of the read. */
-  readonly revision: bigint;
-}
+/** `stop` ends the read and the watches of the cycle. `revision` is that of its read. */
+type Phase =
+  | { readonly type: 'notStarted' | 'betweenCycles' }
+  | { readonly type: 'reading'; readonly stop: AbortController }
+  | { readonly type: 'near'; readonly stop: AbortController; readonly revision: bigint }
+  | { readonly type: 'far'; readonly stop: AbortController; readonly revision: bigint; readonly waiter: Waiter };
 
-interface Cycle {
-  /** Aborts when the cycle ends, and ends its read and its watches. */
-  readonly stop: AbortController;
-  /** Undefined during the read. */
-  watching: Watching | undefined;
-}
+const notStarted: Phase = { type: 'notStarted' };
+const betweenCycles: Phase = { type: 'betweenCycles' };
 
 /** The most waiters of the client that one read covers. */
 const listedWaitersMax = 1_024;
@@ -109,8 +102,9 @@ export class QueueMonitor {
   readonly #onEmpty: () => void;
   /** By `KnownKeys.idOf`. */
   readonly #waiters = new Map<string, Waiter>();
-  #cycle: Cycle | undefined;
-  #isRunning = false;
+  #phase = notStarted;
+  /** Lengthens the reads while waiters turn out to hold the lock beyond the list, until one has to wait. */
+  #extraLength = 0;
 
   constructor(parts: MonitorParts, queue: WireRange, onEmpty: () => void) {
     this.#parts = parts;
@@ -125,97 +119,87 @@ export class QueueMonitor {
       const id = this.known.idOf(request.key);
       const waiter: Waiter = { ...request, id, resolve, reject, unsubscribe: () => {}, ownWatch: undefined };
       this.#waiters.set(id, waiter);
-      if (this.#isRunning) this.#onJoined(waiter);
-      else void inBackground(() => this.#run());
+      this.#onJoined(waiter);
       waiter.unsubscribe = onAbort(signal, () => this.#fail(waiter, signal.reason));
     });
   }
 
   /** Names the holders for a timeout's message, without a call. */
   describeHolders(): string {
-    return this.known.describeHolders(this.#watching()?.distance === 'near');
+    return this.known.describeHolders(this.#phase.type === 'near');
   }
 
   /** Runs one cycle after another while there are waiters. */
   async #run(): Promise<void> {
-    this.#isRunning = true;
+    this.#phase = betweenCycles;
     // One response often creates the keys of many waiters. They all join before the first read, and so share it.
     await undefined;
-    let extraLength = 0;
     while (this.#waiters.size > 0) {
-      const cycle: Cycle = { stop: new AbortController(), watching: undefined };
-      this.#cycle = cycle;
+      const stop = new AbortController();
       try {
-        extraLength = await this.#runCycle(cycle, extraLength);
+        await this.#runCycle(stop);
       } catch (error) {
-        extraLength = 0;
         // Outages are retried, so this error is permanent, such as a missing permission. It would strike every waiter.
-        if (!cycle.stop.signal.aborted) for (const waiter of [...this.#waiters.values()]) this.#fail(waiter, error);
+        if (!stop.signal.aborted) for (const waiter of [...this.#waiters.values()]) this.#fail(waiter, error);
       }
       this.#endCycle();
     }
     this.#onEmpty();
   }
 
-  /** Its read lists `extraLength` more keys than usual. Resolves to that number for the next cycle. */
-  async #runCycle(cycle: Cycle, extraLength: number): Promise<number> {
+  async #runCycle(stop: AbortController): Promise<void> {
+    this.#phase = { type: 'reading', stop };
     const oldest = this.#oldestWaiter();
-    const view = await this.#read(oldest, extraLength, cycle.stop.signal);
-    if (cycle.stop.signal.aborted) return extraLength;
+    const view = await this.#read(oldest, stop.signal);
+    if (stop.signal.aborted) return;
     const { kvs, revision } = view.front;
     this.known.reset(kvs);
     this.#failMissingWaiters(view.front);
     this.#handOverAtFront(revision);
     const nearWaiter = this.#findNearWaiter();
-    if (nearWaiter !== undefined) {
-      await this.#waitNear(cycle, nearWaiter, revision);
-      return 0;
-    }
+    if (nearWaiter !== undefined) await this.#waitNear(stop, nearWaiter, revision);
+    else if (this.#waiters.get(oldest.id) === oldest) await this.#serveFarWaiter(stop, oldest, view);
+  }
 
-    // No waiter is near the front. The rest of the view describes the place of `oldest`, which is of no use if that has
-    // gone, or if an older waiter has joined during the read.
-    if (this.#waiters.get(oldest.id) !== oldest) return extraLength;
-    if (view.own === undefined) {
-      this.#fail(oldest, keyDeletedError());
-      return extraLength;
-    }
-    const blockers = findBlockers(oldest.mode, view);
+  /** No waiter is near the front. `view` also describes the place of `waiter`, the oldest when the read began. */
+  async #serveFarWaiter(stop: AbortController, waiter: Waiter, view: QueueView): Promise<void> {
+    if (view.own === undefined) return this.#fail(waiter, keyDeletedError());
+    const blockers = findBlockers(waiter.mode, view);
     if (blockers === undefined) {
       // It holds the lock although its key lies beyond the list, as behind 1,000 read locks of other clients. Further
       // waiters may hold it too. So that they do not need a cycle each, the next list is longer.
-      this.#handOver(oldest, view.own);
-      return 2 * kvs.length;
+      this.#extraLength = 2 * view.front.kvs.length;
+      return this.#handOver(waiter, view.own);
     }
-    if (this.#oldestWaiter() !== oldest) return 0;
-    this.known.addFarWaiter(oldest.key, view);
-    await this.#waitFar(cycle, oldest, blockers, revision);
-    return 0;
+    this.#extraLength = 0;
+    // An older waiter may have joined during the read. Its turn comes first, and these blockers would not show it.
+    if (this.#oldestWaiter() !== waiter) return;
+    this.known.addFarWaiter(waiter.key, view);
+    await this.#waitFar(stop, waiter, blockers, view.front.revision);
   }
 
   #endCycle(): void {
-    this.#cycle?.stop.abort(cycleEnded);
-  }
-
-  /** Undefined during a read, and between cycles. */
-  #watching(): Watching | undefined {
-    return this.#cycle?.stop.signal.aborted === false ? this.#cycle.watching : undefined;
+    const phase = this.#phase;
+    this.#phase = betweenCycles;
+    if ('stop' in phase) phase.stop.abort(cycleEnded);
   }
 
   #onJoined(waiter: Waiter): void {
-    const watching = this.#watching();
-    // `#runCycle` will find this waiter among the others, after its read.
-    if (watching === undefined) return;
+    const phase = this.#phase;
+    if (phase.type === 'notStarted') void inBackground(() => this.#run());
+    // Until a cycle waits, `#runCycle` will still find this waiter among the others.
+    if (phase.type !== 'near' && phase.type !== 'far') return;
     // The response that created this key can arrive after a read that has listed it. The key may have been first in
     // that list, in which case no deletion will follow to wake its waiter. So the queue is read again.
-    if (waiter.token <= watching.revision) this.#endCycle();
-    else if (watching.distance === 'far') this.#watchOwnKey(waiter);
+    if (wasCreatedBy(waiter, phase.revision)) this.#endCycle();
+    // A newer key is behind the waiters of this cycle, so a later cycle serves it. Only its deletion matters now.
+    else if (phase.type === 'far') this.#watchOwnKey(waiter);
   }
 
   #onFailed(waiter: Waiter): void {
-    const watching = this.#watching();
     // A far cycle watches the blockers of one waiter only, so it must end with that waiter. A near one will see the
     // deletion of the waiter's key, and then examine the next.
-    if (this.#waiters.size === 0 || (watching?.distance === 'far' && watching.waiter === waiter)) this.#endCycle();
+    if (this.#waiters.size === 0 || (this.#phase.type === 'far' && this.#phase.waiter === waiter)) this.#endCycle();
   }
 
   /** There must be a waiter. */
@@ -223,13 +207,13 @@ export class QueueMonitor {
     return this.#waiters.values().reduce((oldest, waiter) => (waiter.token < oldest.token ? waiter : oldest));
   }
 
-  async #read(oldest: Waiter, extraLength: number, signal: AbortSignal): Promise<QueueView> {
+  async #read(oldest: Waiter, signal: AbortSignal): Promise<QueueView> {
     const { context } = this.#parts;
-    // The number of a read lock's holders is unknown. `extraLength` makes up for it if there are more.
+    // The number of a read lock's holders is unknown. `#extraLength` makes up for it if there are more.
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
     // The list covers the holders, the places that count as near, and this client's other waiters behind them.
     const length =
-      holderCount + nearDistance(oldest.mode) + Math.min(this.#waiters.size, listedWaitersMax) + extraLength;
+      holderCount + nearDistance(oldest.mode) + Math.min(this.#waiters.size, listedWaitersMax) + this.#extraLength;
     const shouldRetry = (error: unknown): error is LeaseError => {
       if (isTransient(error)) this.failure = error;
       return isTransient(error);
@@ -246,7 +230,7 @@ export class QueueMonitor {
   #failMissingWaiters({ completeThrough }: Front): void {
     for (const waiter of this.#waiters.values()) {
       const isListed = this.known.front.get(waiter.id)?.createRevision === waiter.token;
-      if (waiter.token <= completeThrough && !isListed) this.#fail(waiter, keyDeletedError());
+      if (wasCreatedBy(waiter, completeThrough) && !isListed) this.#fail(waiter, keyDeletedError());
     }
   }
 
@@ -255,8 +239,8 @@ export class QueueMonitor {
     let holdersLeft = this.known.countHolders();
     for (const [id, { createRevision, modRevision }] of this.known.front) {
       if (holdersLeft-- === 0) return;
-      const waiter = this.#waiters.get(id);
-      if (waiter?.token === createRevision) this.#handOver(waiter, { token: createRevision, modRevision, revision });
+      const waiter = this.#waiterOf(id, createRevision);
+      if (waiter !== undefined) this.#handOver(waiter, { token: createRevision, modRevision, revision });
     }
   }
 
@@ -264,8 +248,8 @@ export class QueueMonitor {
   #findNearWaiter(): Waiter | undefined {
     let aheadCount = 0;
     for (const [id, { createRevision }] of this.known.front) {
-      const waiter = this.#waiters.get(id);
-      if (waiter?.token === createRevision) {
+      const waiter = this.#waiterOf(id, createRevision);
+      if (waiter !== undefined) {
         return aheadCount - this.known.countHolders() < nearDistance(waiter.mode) ? waiter : undefined;
       }
       aheadCount++;
@@ -273,14 +257,23 @@ export class QueueMonitor {
     return undefined;
   }
 
+  /** A key that was deleted and written again has the same ID, but is no longer the waiter's. */
+  #waiterOf(id: string, createRevision: bigint): Waiter | undefined {
+    const waiter = this.#waiters.get(id);
+    return waiter?.token === createRevision ? waiter : undefined;
+  }
+
   /** Applies the queue's deletions to the list, and hands the lock over, until no waiter is near or the cycle ends. */
-  async #waitNear(cycle: Cycle, next: Waiter, revision: bigint): Promise<void> {
-    const { signal } = cycle.stop;
-    cycle.watching = { distance: 'near', waiter: next, revision };
-    // If the deletion of this waiter's own key went unnoticed, the cycle would keep waiting for it, and never examine
-    // the client's next waiter. So that key is checked along with the older ones.
-    const blockers = [...this.known.front.values()].filter((kv) => kv.createRevision <= next.token).map((kv) => kv.key);
-    this.#checkBlockers(cycle, blockers, revision);
+  async #waitNear(stop: AbortController, next: Waiter, revision: bigint): Promise<void> {
+    const { signal } = stop;
+    this.#phase = { type: 'near', stop, revision };
+    this.#extraLength = 0;
+    // The key of `next` is checked along with the older ones. That covers the later waiters too: once it is deleted,
+    // the check fails, and a new cycle checks their blockers.
+    const checkedKeys = [...this.known.front.values()]
+      .filter((kv) => kv.createRevision <= next.token)
+      .map((kv) => kv.key);
+    this.#checkPeriodically(checkedKeys, revision, signal);
     const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, revision, signal);
     do {
       const events = await watch.batch();
@@ -291,6 +284,7 @@ export class QueueMonitor {
         const id = keyId(event.key);
         this.known.delete(id);
         const waiter = this.#waiters.get(id);
+        // The watch may lag, and report a deletion from before the waiter's key was written.
         if (waiter !== undefined && event.revision > waiter.token) this.#fail(waiter, keyDeletedError());
       }
       // One revocation can delete a holder's key and then a waiter's. Between those two events, the waiter would seem
@@ -300,25 +294,29 @@ export class QueueMonitor {
   }
 
   /** Resolves when one of the blockers may have been deleted. */
-  async #waitFar(cycle: Cycle, oldest: Waiter, blockers: readonly Uint8Array[], revision: bigint): Promise<void> {
-    const { signal } = cycle.stop;
-    cycle.watching = { distance: 'far', waiter: oldest, revision };
-    this.#checkBlockers(cycle, blockers, revision);
+  async #waitFar(
+    stop: AbortController,
+    oldest: Waiter,
+    blockers: readonly Uint8Array[],
+    revision: bigint,
+  ): Promise<void> {
+    this.#phase = { type: 'far', stop, revision, waiter: oldest };
+    this.#checkPeriodically(blockers, revision, stop.signal);
     for (const waiter of this.#waiters.values()) this.#watchOwnKey(waiter);
-    await Promise.race(blockers.map((key) => this.#watch(this.#stripNamespace(key), revision, signal).batch()));
+    await Promise.race(blockers.map((key) => this.#watch(this.#stripNamespace(key), revision, stop.signal).batch()));
   }
 
   /**
    * A watch on a member that lags is silent, as is one whose keys still exist. The waiter could then hold the lock
    * without knowing it. So these keys are also read periodically, and the cycle ends if one is missing (V14).
    */
-  #checkBlockers({ stop }: Cycle, blockers: readonly Uint8Array[], revision: bigint): void {
+  #checkPeriodically(blockers: readonly Uint8Array[], revision: bigint, signal: AbortSignal): void {
     const { context, blockerChecks } = this.#parts;
     const onChecked = (isBlocked: boolean): void => {
       if (isBlocked) this.confirmedMs = context.clock.monotonicMs();
-      else stop.abort(cycleEnded);
+      else if (!signal.aborted) this.#endCycle();
     };
-    onAbort(stop.signal, blockerChecks.add({ blockers, revision, onChecked }));
+    onAbort(signal, blockerChecks.add({ blockers, revision, onChecked }));
   }
 
   /** Far from the front, no other watch would tell a waiter that its own key was deleted. */
@@ -362,6 +360,11 @@ export class QueueMonitor {
   #stripNamespace(key: Uint8Array): Uint8Array {
     return withoutNamespace(key, this.#parts.context.namespace);
   }
+}
+
+/** Whether a read at `revision` has seen the waiter's key, unless that was deleted. */
+function wasCreatedBy(waiter: Waiter, revision: bigint): boolean {
+  return waiter.token <= revision;
 }
 
 export function keyDeletedError(): LeaseError {

@@ -111,7 +111,7 @@ export interface Revisions {
  * - `ifFree`, for a try: unless there is a key of another mode, or for an exclusive lock, any key. A transaction cannot
  *   compare counts, so this enters even a full semaphore.
  * - `ifSameLimit`, for a request that waits: unless it is a semaphore, and there is a key with another limit.
- * - `always`, after the result `undecided`.
+ * - `always`, after the result `blockedByForeignKey`.
  */
 export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'always';
 
@@ -132,8 +132,8 @@ export type Entry =
   | Entered
   /** No key was written, because another candidate is in the way. */
   | { readonly type: 'taken' }
-  /** No key was written. The first key of each range in the way is no candidate, but a later one may be. */
-  | { readonly type: 'undecided' };
+  /** No key was written. The first key of each range in the way is *foreign*: no candidate. A later one may be one. */
+  | { readonly type: 'blockedByForeignKey' };
 
 /**
  * Builds the idempotent transaction that enters the queue. Its responses are:
@@ -200,7 +200,7 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
   const others = found.filter((kv) => isCandidate(candidate.queue, kv));
   const conflict = others.find(({ key }) => hasOtherLimit(candidate, key));
   if (conflict !== undefined) throw limitConflictError(candidate, conflict.key);
-  return { type: others.length > 0 ? 'taken' : 'undecided' };
+  return { type: others.length > 0 ? 'taken' : 'blockedByForeignKey' };
 }
 
 /** Whether the counts of `enterTxn` show that all keys under the name have this mode, and can hold it together. */

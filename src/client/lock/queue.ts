@@ -95,7 +95,7 @@ export class Candidate {
     return this.#acquireOrLeave(async () => {
       // Behind another waiter of this client, it is unlikely to hold the lock at once, so counting is not worthwhile.
       const shouldCount = !this.#parts.monitors.hasWaiters(this.#queueKey.queue);
-      const entry = await this.#enter(shouldCount);
+      const entry = await this.#enter({ shouldCount });
       return entry.type === 'holding' ? entry : await this.#waitForLock(entry.token);
     });
   }
@@ -142,33 +142,39 @@ export class Candidate {
   }
 
   /** Writes the key, whoever holds the lock. Throws if it is a semaphore, and the queue has another limit. */
-  async #enter(shouldCount: boolean): Promise<Entered> {
+  async #enter({ shouldCount }: { shouldCount: boolean }): Promise<Entered> {
     let entry = await this.#sendEntry({ when: 'ifSameLimit', shouldCount });
-    // A key that is no candidate must not keep this one out for ever. If it hides a semaphore with another limit,
-    // this candidate waits for that one, as for any other mode.
-    if (entry.type === 'undecided') entry = await this.#sendEntry({ when: 'always', shouldCount: true });
+    // A foreign key must not keep this candidate out for ever. The transaction returns only the first key in the way,
+    // so a semaphore with another limit may go unnoticed behind it. This candidate then waits for that one.
+    if (entry.type === 'blockedByForeignKey') entry = await this.#sendEntry({ when: 'always', shouldCount: true });
     if (entry.type === 'holding' || entry.type === 'queued') return entry;
     throw new LeaseError('internal', 'the queue was not entered');
   }
 
   /** Resolves to undefined if the lock is not free. The key may have been written nevertheless. */
   async #takeIfFree(): Promise<Revisions | undefined> {
-    let entry = await this.#sendEntry({ when: 'ifFree', shouldCount: true });
-    if (entry.type === 'taken') return undefined;
-    if (entry.type === 'undecided') {
-      // A key that is no candidate is in the way, so the lock may be free or not. A key that enters only to leave again
-      // could make another client's try fail. So the queue is read first.
-      if (this.#isBlocked(await this.#read(undefined))) return undefined;
-      entry = await this.#enter(true);
+    const entry = await this.#sendEntry({ when: 'ifFree', shouldCount: true });
+    switch (entry.type) {
+      case 'holding':
+        return entry;
+      case 'taken':
+        return undefined;
+      case 'queued':
+        return await this.#readIfHolding(entry.token);
+      case 'blockedByForeignKey': {
+        // A key that enters only to leave again could make another client's try fail. So the queue is read first.
+        if (findBlockers(this.#queueKey.mode, await this.#read({ token: undefined })) !== undefined) return undefined;
+        const entered = await this.#enter({ shouldCount: true });
+        return entered.type === 'holding' ? entered : await this.#readIfHolding(entered.token);
+      }
     }
-    if (entry.type === 'holding') return entry;
-    const view = await this.#read(entry.token);
-    if (view.own === undefined) throw keyDeletedError();
-    return this.#isBlocked(view) ? undefined : view.own;
   }
 
-  #isBlocked(view: QueueView): boolean {
-    return findBlockers(this.#queueKey.mode, view) !== undefined;
+  /** Reads the queue after the key was written. Resolves to undefined if the key would have to wait. */
+  async #readIfHolding(token: bigint): Promise<Revisions | undefined> {
+    const view = await this.#read({ token });
+    if (view.own === undefined) throw keyDeletedError();
+    return findBlockers(this.#queueKey.mode, view) === undefined ? view.own : undefined;
   }
 
   async #waitForLock(token: bigint): Promise<Revisions> {
@@ -181,10 +187,7 @@ export class Candidate {
       this.#stop.abort(invalidArgument(`${wait.subject} would wait forever: ${reason}`)),
     );
     this.#giveUpTimer.extendByReadsOf(monitor);
-    // An alarm, such as that of a full quota, fails a new lock request. This one keeps its place in the queue.
-    wait.outlastsAlarms = true;
-    // The reason that the error of a timeout gives.
-    wait.blockedBy = () => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders();
+    wait.onQueued(() => monitor.failure?.message ?? ownLockWait?.explain() ?? monitor.describeHolders());
     try {
       return await monitor.waitForLock({ ...queueKey, token, subject: wait.subject }, this.#stop.signal);
     } finally {
@@ -216,7 +219,7 @@ export class Candidate {
     return entry;
   }
 
-  #read(token: bigint | undefined): Promise<QueueView> {
+  #read({ token }: { token: bigint | undefined }): Promise<QueueView> {
     const { signal } = this.#stop;
     return this.#wait.retry(() => readQueue(this.#parts.context, { ...this.#queueKey, token }, 0, signal), signal);
   }
@@ -226,14 +229,14 @@ export class Candidate {
     return claimSlot(this.#parts.context, holder, this.#wait, this.#stop.signal);
   }
 
+  /** It cannot read its queue. Its key would reach the front unnoticed and block all others, so it leaves. */
   #giveUp(limitMs: number): void {
     const { handle, onGiveUp } = this.#options;
     const message = `the queue of ${this.#wait.subject} could not be read for ${limitMs} ms`;
     this.#stop.abort(new LeaseError('unavailable', message, { retryable: true }));
-    // The deletion of the key may fail too. No new lock may use the session, so that its lease ends with the key.
+    // The deletion of the key may fail too, and then only the end of its lease removes it. So no new lock may keep
+    // that lease alive. A session that can have just this one key is of no further use, and its renewals stop now.
     handle.discard();
-    // A session whose key has no serial, as with etcd's clients (`nameAsEtcd`), may have only that one key. The
-    // caller cannot try again under it, so its renewals stop, and its lease expires.
     if (handle.session.isSingleKey) void handle.session.lease.detach();
     onGiveUp?.();
   }

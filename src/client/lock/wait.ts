@@ -25,7 +25,7 @@ export class Wait {
   /** Returns the last known reason for waiting, for the timeout error. */
   blockedBy: (() => string) | undefined;
   /** Whether alarms are retried too. Set for a campaign, and for a lock once it has a place in its queue. */
-  outlastsAlarms: boolean;
+  #outlastsAlarms: boolean;
   readonly subject: string;
   readonly #context: ClientContext;
   readonly #options: WaitOptions;
@@ -51,7 +51,7 @@ export class Wait {
     const { signal, deadline, subject, isCampaign = false } = options;
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.subject = subject;
-    this.outlastsAlarms = isCampaign;
+    this.#outlastsAlarms = isCampaign;
     this.#context = context;
     this.#options = options;
     this.#cleanups.push(onAbort(context.closed, () => end(closedError('the client'))));
@@ -80,6 +80,12 @@ export class Wait {
     return fails === 'always' || (fails === 'ifUnreached' && !this.#context.calls.hasReachedCluster);
   }
 
+  /** The request has a place in its queue, which an alarm must not cost it. A timeout gives this reason. */
+  onQueued(reason: () => string): void {
+    this.#outlastsAlarms = true;
+    this.blockedBy = reason;
+  }
+
   /** Runs `work`. A timeout meanwhile gives this reason, unless an earlier failure has provided one. */
   async whileBlockedBy(reason: () => string, work: () => Promise<void>): Promise<void> {
     const earlier = this.blockedBy;
@@ -95,7 +101,7 @@ export class Wait {
   async retry<T>(action: () => Promise<T>, signal: AbortSignal = this.signal): Promise<T> {
     const shouldRetry = (error: unknown): error is LeaseError => {
       if (this.endsAtFailure && this.#pauses?.takePause() !== true) return false;
-      if (!isTransient(error) || !(error.retryable || this.outlastsAlarms)) return false;
+      if (!isTransient(error) || !(error.retryable || this.#outlastsAlarms)) return false;
       this.blockedBy = () => error.message;
       return true;
     };
