@@ -96,6 +96,8 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
   }
 
   onLost(loss: LeaseLoss): void {
+    // An unread response would tell the consumer that the lease is still alive.
+    this.#latest = undefined;
     const { reason, cause } = loss;
     const name = formatLeaseName(this.#id);
     if (reason === 'closed') {

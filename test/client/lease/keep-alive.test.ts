@@ -79,6 +79,16 @@ test('a slow consumer gets the latest response and does not delay renewals', asy
   expect(await slow.next()).toEqual({ done: true, value: undefined });
 });
 
+test('a slow consumer gets no unread response once the lease is lost', async () => {
+  const slow = client.keepAlive(1n)[Symbol.asyncIterator]();
+  const first = slow.next();
+  await time.advance(4_000);
+  await first;
+  member.silent = true;
+  await time.advance(10_000);
+  await expect(slow.next()).rejects.toMatchObject({ code: 'lease_lost' });
+});
+
 test('ends when the lease is gone, and throws if it never existed', async () => {
   const loop = new Loop(1n);
   const none = new Loop(2n);
