@@ -76,7 +76,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
   next(): Promise<IteratorResult<Renewed, undefined>> {
     this.#start();
     // Reports the loss to `onLost` if the lease's deadline has passed.
-    if (this.#tracked !== undefined) this.#renewer.held(this.#tracked);
+    if (this.#tracked !== undefined) this.#renewer.checkHeld(this.#tracked);
     return new Promise((resolve, reject) => {
       this.#pending.push({ resolve, reject });
       this.#settlePending();

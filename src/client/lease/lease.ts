@@ -114,7 +114,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /** Whether the lease is still held. Checks the monotonic and wall clocks and sends no request. */
   held(): boolean {
-    return this.#loss === undefined && this.#parts.renewer.held(this.#tracked);
+    return this.#loss === undefined && this.#parts.renewer.checkHeld(this.#tracked);
   }
 
   /**

@@ -79,7 +79,8 @@ export class Renewer {
   #flushScheduled = false;
   /** When the last lease was removed, in monotonic ms. */
   #idleSinceMs = 0;
-  #postponed = false;
+  /** The last tick came after a pause of the process, and left its renewals and timeouts to the next. */
+  #wasTickPostponed = false;
   #closed = false;
   #lastError: LeaseError | undefined;
 
@@ -160,7 +161,7 @@ export class Renewer {
   }
 
   /** Whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
-  held(lease: TrackedLease): boolean {
+  checkHeld(lease: TrackedLease): boolean {
     this.partner?.receive();
     if (!lease.removed && lease.remainingMs(this.#context.clock) <= 0) this.#markLost(lease, 'unreachable');
     return !lease.removed;
@@ -212,7 +213,7 @@ export class Renewer {
     if (lease === undefined) return;
     this.#lastError = undefined;
     lease.noteResponse(batch);
-    // `#takeBatch` has held a renewal back while this one was in flight, possibly for an earlier lease with this ID.
+    // `renew` or `#takeBatch` wanted a renewal while this one was in flight, possibly for an earlier lease with the ID.
     if (lease.requiresRenewal) this.#enqueue(lease);
     // A response for such an earlier lease says nothing about this one.
     if (batch.number < lease.firstBatch) return;
@@ -221,7 +222,7 @@ export class Renewer {
       return;
     }
     this.#extend(lease, batch.sent, ttlMs);
-    if (!this.held(lease)) return;
+    if (!this.checkHeld(lease)) return;
     this.partner?.onConfirmed?.(lease, batch.sent, ttlMs);
     for (const listener of [...lease.listeners]) listener.onRenewed({ id, ttlMs }, batch);
   }
@@ -263,7 +264,7 @@ export class Renewer {
       const lease = this.#schedule.takeReady();
       if (lease === undefined) break;
       // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
-      if (!this.held(lease)) continue;
+      if (!this.checkHeld(lease)) continue;
       // An ID has at most one renewal in flight. Another has to wait until `#onResponse` enqueues the lease again.
       if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
       else lease.requireRenewal(this.#nextBatch());
@@ -301,14 +302,14 @@ export class Renewer {
     const now = readClocks(this.#context.clock);
     const nowMs = now.monotonicMs;
     if (this.#deadlines.takeClockJump(now)) {
-      for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#deadlines.schedule(lease);
+      for (const lease of [...this.#leases.values()]) if (this.checkHeld(lease)) this.#deadlines.schedule(lease);
     }
     // Losses come first. A lease past its safe deadline is lost, even if a response that is still unread would save it.
     this.#deadlines.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
     // If the process was paused, responses may be waiting in the socket. They are read before the member is judged.
     // This is not done twice in a row, or a process whose timers are always late would never renew.
-    this.#postponed = lateMs > pauseThresholdMs && !this.#postponed;
-    if (this.#postponed) {
+    this.#wasTickPostponed = lateMs > pauseThresholdMs && !this.#wasTickPostponed;
+    if (this.#wasTickPostponed) {
       this.#stream.extendDeadline(lateMs);
       this.#timer.schedule(nowMs + graceMs);
       return;

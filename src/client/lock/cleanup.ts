@@ -39,8 +39,8 @@ type Deletion = Pick<Removal, 'key' | 'token' | 'lastValue'>;
 const recheckMs = 1_000;
 const rechecksMax = 10;
 /**
- * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can
- * restart TTLs after an outage, and the key would block other waiters until it expires.
+ * Maximum retries after the client considers the session lost, with up to about 25 s of backoff. The cluster may still
+ * have the lease, since it can restart TTLs after an outage, and the key would block other waiters until it expires.
  */
 const retriesWithoutSessionMax = 17;
 
@@ -118,22 +118,23 @@ export class Cleanup {
     // cluster is probably out of reach, and that call would fail. So `#finish` then releases it, after the retries.
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
-    const shouldRetry = (error: unknown): boolean =>
+    const takeRetry = (error: unknown): boolean =>
       handle.session.held() || (isWorthRetrying(error) && retriesLeft-- > 0);
     const attempt = (): Promise<'done' | 'failed'> =>
       this.delete(removal, {}).then(
         () => 'done',
-        (error) => (shouldRetry(error) ? 'failed' : 'done'),
+        (error) => (takeRetry(error) ? 'failed' : 'done'),
       );
     const policy = { signal: closed, backoffMs: retryBackoffMs, failures: 1 };
-    if (shouldRetry(failure)) await repeatInBackground(clock, policy, attempt);
+    if (takeRetry(failure)) await repeatInBackground(clock, policy, attempt);
     await this.#finish(removal, {});
   }
 
-  /** Runs once the key is deleted, or the retries have ended. Releases the session, unless `#retry` has done so. */
+  /** Runs once the key is deleted, or the retries have ended. A second release of the session has no effect. */
   async #finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
     if (removal.createInDoubt) {
+      // A key may still appear under the lease, so no new lock may keep that lease alive.
       removal.handle.discard();
       void this.#recheck(removal);
     }

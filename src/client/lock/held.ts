@@ -56,6 +56,7 @@ interface Loss {
   readonly isByClose: boolean;
 }
 
+/** It leaves `held` once. After `released`, it also records what became of the request to delete the key. */
 type State =
   | { readonly type: 'held' }
   | { readonly type: 'released' }
@@ -252,6 +253,7 @@ export class Held implements AsyncDisposable {
 
   #onLeaseLost(): void {
     const { lease, signal } = this.acquired.handle.session;
+    // Only an unreachable lease may still exist. This client's deletion of the key must then not look like a release.
     if (lease.lost === 'unreachable') this.countEndAsLoss();
     this.#lose('lease', lostError(signal));
   }
@@ -363,6 +365,7 @@ export class Held implements AsyncDisposable {
 
   /** @internal Ends the lock and deletes its key. Called by `MaxHold`, or by the timer of `leasectl lock`. */
   exceedMaxHold(ms: number): void {
+    // This comes first, or the `checkForLoss` in `#releaseOnce` would call this method again.
     this.stopMaxHold();
     if (this.#state.type === 'held') this.#lastValue = encodeIdentity({ ...this.#identity, maxHoldMs: ms });
     this.#lose('maxHold', new LeaseError('not_held', `the lock was held for longer than its maxHold of ${ms} ms`));
@@ -389,10 +392,7 @@ export class Held implements AsyncDisposable {
     return this.#deletionCause;
   }
 
-  /**
-   * @internal Has the history show the end of the lock as a loss. `leasectl lock` calls this when it stops its command
-   * shortly before the lease times out, although the lock is still held.
-   */
+  /** @internal Has the history show the end as a loss. `leasectl lock` calls this just before the lease times out. */
   countEndAsLoss(): void {
     if (this.#identity !== undefined) this.#lastValue ??= encodeIdentity({ ...this.#identity, lost: true });
   }

@@ -103,7 +103,7 @@ export class QueueMonitor {
   /** By `KnownKeys.idOf`. */
   readonly #waiters = new Map<string, Waiter>();
   #phase = notStarted;
-  /** Lengthens the reads while waiters turn out to hold the lock beyond the list, until one has to wait. */
+  /** After a waiter held the lock beyond the list, others may too. Reads are longer by this until one has to wait. */
   #extraLength = 0;
 
   constructor(parts: MonitorParts, queue: WireRange, onEmpty: () => void) {
@@ -147,6 +147,7 @@ export class QueueMonitor {
     this.#onEmpty();
   }
 
+  /** Any return or throw ends the cycle, and `#run` then reads again for the waiters that remain. */
   async #runCycle(stop: AbortController): Promise<void> {
     this.#phase = { type: 'reading', stop };
     const oldest = this.#oldestWaiter();
@@ -158,7 +159,7 @@ export class QueueMonitor {
     this.#handOverAtFront(revision);
     const nearWaiter = this.#findNearWaiter();
     if (nearWaiter !== undefined) await this.#waitNear(stop, nearWaiter, revision);
-    else if (this.#waiters.get(oldest.id) === oldest) await this.#serveFarWaiter(stop, oldest, view);
+    else if (this.#isWaiting(oldest)) await this.#serveFarWaiter(stop, oldest, view);
   }
 
   /** No waiter is near the front. `view` also describes the place of `waiter`, the oldest when the read began. */
@@ -166,8 +167,7 @@ export class QueueMonitor {
     if (view.own === undefined) return this.#fail(waiter, keyDeletedError());
     const blockers = findBlockers(waiter.mode, view);
     if (blockers === undefined) {
-      // It holds the lock although its key lies beyond the list, as behind 1,000 read locks of other clients. Further
-      // waiters may hold it too. So that they do not need a cycle each, the next list is longer.
+      // It holds the lock although its key lies beyond the list, as behind 1,000 read locks of other clients.
       this.#extraLength = 2 * view.front.kvs.length;
       return this.#handOver(waiter, view.own);
     }
@@ -202,6 +202,10 @@ export class QueueMonitor {
     if (this.#waiters.size === 0 || (this.#phase.type === 'far' && this.#phase.waiter === waiter)) this.#endCycle();
   }
 
+  #isWaiting(waiter: Waiter): boolean {
+    return this.#waiters.get(waiter.id) === waiter;
+  }
+
   /** There must be a waiter. */
   #oldestWaiter(): Waiter {
     return this.#waiters.values().reduce((oldest, waiter) => (waiter.token < oldest.token ? waiter : oldest));
@@ -209,7 +213,7 @@ export class QueueMonitor {
 
   async #read(oldest: Waiter, signal: AbortSignal): Promise<QueueView> {
     const { context } = this.#parts;
-    // The number of a read lock's holders is unknown. `#extraLength` makes up for it if there are more.
+    // The number of a read lock's holders is unknown.
     const holderCount = Number.isFinite(oldest.mode.capacity) ? oldest.mode.capacity : 1;
     // The list covers the holders, the places that count as near, and this client's other waiters behind them.
     const length =
@@ -264,14 +268,14 @@ export class QueueMonitor {
   }
 
   /** Applies the queue's deletions to the list, and hands the lock over, until no waiter is near or the cycle ends. */
-  async #waitNear(stop: AbortController, next: Waiter, revision: bigint): Promise<void> {
+  async #waitNear(stop: AbortController, nearWaiter: Waiter, revision: bigint): Promise<void> {
     const { signal } = stop;
     this.#phase = { type: 'near', stop, revision };
     this.#extraLength = 0;
-    // The key of `next` is checked along with the older ones. That covers the later waiters too: once it is deleted,
-    // the check fails, and a new cycle checks their blockers.
+    // Later waiters may have further blockers, which are not checked. So the key of `nearWaiter` is checked too: when
+    // it leaves the queue, the check ends the cycle, and the next one checks the blockers of the next waiter.
     const checkedKeys = [...this.known.front.values()]
-      .filter((kv) => kv.createRevision <= next.token)
+      .filter((kv) => kv.createRevision <= nearWaiter.token)
       .map((kv) => kv.key);
     this.#checkPeriodically(checkedKeys, revision, signal);
     const watch = this.#watch({ prefix: this.#stripNamespace(this.#queue.key) }, revision, signal);
@@ -350,7 +354,7 @@ export class QueueMonitor {
   }
 
   #remove(waiter: Waiter): boolean {
-    if (this.#waiters.get(waiter.id) !== waiter) return false;
+    if (!this.#isWaiting(waiter)) return false;
     this.#waiters.delete(waiter.id);
     waiter.unsubscribe();
     waiter.ownWatch?.close();

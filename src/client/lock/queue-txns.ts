@@ -63,7 +63,8 @@ export function isDirectlyUnder(queue: WireRange, key: Uint8Array): boolean {
 
 /**
  * Whether a key in the queue's range is a candidate's: it lies directly under the name, and is named after its lease.
- * A key that was put again may have moved to another lease, as when a leader resumes, and can still count.
+ * A key that was put again may instead be named after any generated lease ID (see `parseLockKey`), because an
+ * election's leader can resume with a new session.
  */
 export function isCandidate(queue: WireRange, { key, lease, version }: KeyValue): boolean {
   const nameLength = queue.key.length - 1;
@@ -108,9 +109,9 @@ export interface Revisions {
  * When `enterTxn` writes the candidate's key. No condition is needed for safety, because the order of the keys decides
  * who holds the lock, and different limits exclude each other like different modes (mode.ts).
  *
- * - `ifFree`, for a try: unless there is a key of another mode, or for an exclusive lock, any key. A transaction cannot
- *   compare counts, so this enters even a full semaphore.
- * - `ifSameLimit`, for a request that waits: unless it is a semaphore, and there is a key with another limit.
+ * - `ifFree`, for a try. An exclusive lock needs an empty queue, and the other modes a queue with only their own mode.
+ *   A transaction cannot compare counts, so this enters even a full semaphore.
+ * - `ifSameLimit`, for a request that waits. A semaphore needs a queue without other limits. Other modes always enter.
  * - `always`, after the result `blockedByForeignKey`.
  */
 export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'always';
@@ -118,13 +119,13 @@ export type EntryCondition = 'ifFree' | 'ifSameLimit' | 'always';
 export interface EntryPlan {
   readonly when: EntryCondition;
   /** Whether it counts the queue's keys. That costs the member time, but can prove that the lock is held at once. */
-  readonly shouldCount: boolean;
+  readonly shouldCountKeys: boolean;
 }
 
 /** The candidate's key exists. */
 export interface Entered extends Revisions {
-  /** `holding` if the response proves that it holds the lock. If it is `queued`, only a read of the queue can tell. */
-  readonly type: 'holding' | 'queued';
+  /** `holding` if the response proves that it holds the lock. If it is `written`, only a read of the queue tells. */
+  readonly type: 'holding' | 'written';
 }
 
 /** The result of `enterTxn`. */
@@ -144,7 +145,7 @@ export type Entry =
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, plan: EntryPlan): Txn {
   const { key } = candidate;
   const { mustBeEmpty, readOnFailure } = conditionRanges(candidate, plan.when);
-  const counted = plan.shouldCount ? countedRanges(candidate) : [];
+  const counted = plan.shouldCountKeys ? countedRanges(candidate) : [];
   return {
     // A compare on a range must hold for every key in it, so a create revision of 0 means that the range is empty.
     compare: [{ key }, ...mustBeEmpty].map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
@@ -152,8 +153,12 @@ export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, 
       { requestPut: { key, value, lease } },
       ...counted.map((range) => toRangeOp({ ...range, countOnly: true })),
     ],
-    failure: [{ key }, ...readOnFailure.map((range) => ({ ...range, limit: 1n }))].map(toRangeOp),
+    failure: [{ key }, ...readOnFailure.map(firstKeyOf)].map(toRangeOp),
   };
+}
+
+function firstKeyOf(range: WireRange): Range {
+  return { ...range, limit: 1n };
 }
 
 interface ConditionRanges {
@@ -165,7 +170,7 @@ function conditionRanges(candidate: QueueKey, when: EntryCondition): ConditionRa
   switch (when) {
     case 'ifFree': {
       const mustBeEmpty = candidate.mode === exclusive ? [candidate.queue] : otherModeRanges(candidate);
-      // Another limit is an error. Its ranges are read separately, so that a key of a third mode cannot hide it.
+      // Only the first key of a range is read. Another limit is an error that must be seen, so it gets its own ranges.
       return { mustBeEmpty, readOnFailure: [...otherLimitRanges(candidate), ...mustBeEmpty] };
     }
     case 'ifSameLimit': {
@@ -190,12 +195,12 @@ export function toRangeOp(requestRange: Range): { readonly requestRange: Range }
 export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry {
   const { revision } = getHeader(response);
   if (response.succeeded) {
-    const type = allFit(candidate.mode, response) ? 'holding' : 'queued';
+    const type = allFit(candidate.mode, response) ? 'holding' : 'written';
     return { type, token: revision, modRevision: revision, revision };
   }
   // If the candidate's own key exists, an earlier attempt has written it, and its response was lost.
   const own = firstKv(response, 0);
-  if (own !== undefined) return { type: 'queued', token: own.createRevision, modRevision: own.modRevision, revision };
+  if (own !== undefined) return { type: 'written', token: own.createRevision, modRevision: own.modRevision, revision };
   const found = response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? []);
   const others = found.filter((kv) => isCandidate(candidate.queue, kv));
   const conflict = others.find(({ key }) => hasOtherLimit(candidate, key));

@@ -93,9 +93,9 @@ export class Candidate {
   /** Enters the queue, and waits until it holds the lock. */
   acquire(): Promise<AcquiredKey> {
     return this.#acquireOrLeave(async () => {
-      // Behind another waiter of this client, it is unlikely to hold the lock at once, so counting is not worthwhile.
-      const shouldCount = !this.#parts.monitors.hasWaiters(this.#queueKey.queue);
-      const entry = await this.#enter({ shouldCount });
+      // A count of the queue's keys can prove that it holds the lock at once. Behind another waiter, that is unlikely.
+      const shouldCountKeys = !this.#parts.monitors.hasWaiters(this.#queueKey.queue);
+      const entry = await this.#enter({ shouldCountKeys });
       return entry.type === 'holding' ? entry : await this.#waitForLock(entry.token);
     });
   }
@@ -141,30 +141,31 @@ export class Candidate {
     throw error;
   }
 
-  /** Writes the key, whoever holds the lock. Throws if it is a semaphore, and the queue has another limit. */
-  async #enter({ shouldCount }: { shouldCount: boolean }): Promise<Entered> {
-    let entry = await this.#sendEntry({ when: 'ifSameLimit', shouldCount });
-    // A foreign key must not keep this candidate out for ever. The transaction returns only the first key in the way,
-    // so a semaphore with another limit may go unnoticed behind it. This candidate then waits for that one.
-    if (entry.type === 'blockedByForeignKey') entry = await this.#sendEntry({ when: 'always', shouldCount: true });
-    if (entry.type === 'holding' || entry.type === 'queued') return entry;
+  /** Writes the key, whoever holds the lock. `parseEntry` throws if a semaphore's queue has another limit. */
+  async #enter({ shouldCountKeys }: { shouldCountKeys: boolean }): Promise<Entered> {
+    let entry = await this.#sendEntry({ when: 'ifSameLimit', shouldCountKeys });
+    // A foreign key, which has the queue's prefix but is no candidate's, must not keep this candidate out for ever.
+    // A semaphore with another limit may go unnoticed behind that key. This candidate then waits for that one.
+    if (entry.type === 'blockedByForeignKey') entry = await this.#sendEntry({ when: 'always', shouldCountKeys: true });
+    if (entry.type === 'holding' || entry.type === 'written') return entry;
     throw new LeaseError('internal', 'the queue was not entered');
   }
 
   /** Resolves to undefined if the lock is not free. The key may have been written nevertheless. */
   async #takeIfFree(): Promise<Revisions | undefined> {
-    const entry = await this.#sendEntry({ when: 'ifFree', shouldCount: true });
+    const entry = await this.#sendEntry({ when: 'ifFree', shouldCountKeys: true });
     switch (entry.type) {
       case 'holding':
         return entry;
       case 'taken':
         return undefined;
-      case 'queued':
+      case 'written':
+        // The queue may be a full semaphore, which the transaction's condition cannot detect.
         return await this.#readIfHolding(entry.token);
       case 'blockedByForeignKey': {
         // A key that enters only to leave again could make another client's try fail. So the queue is read first.
         if (findBlockers(this.#queueKey.mode, await this.#read({ token: undefined })) !== undefined) return undefined;
-        const entered = await this.#enter({ shouldCount: true });
+        const entered = await this.#enter({ shouldCountKeys: true });
         return entered.type === 'holding' ? entered : await this.#readIfHolding(entered.token);
       }
     }
@@ -215,7 +216,7 @@ export class Candidate {
     );
     onEntryResponse?.();
     const entry = parseEntry(this.#queueKey, response);
-    if (entry.type === 'holding' || entry.type === 'queued') this.#key.onWritten();
+    if (entry.type === 'holding' || entry.type === 'written') this.#key.onWritten();
     return entry;
   }
 
@@ -250,7 +251,7 @@ export class Candidate {
     }
     // If the client created the session and lost it in an outage, a retry gets a new session and may succeed.
     const { lost } = handle.session.lease;
-    const replaceable = handle.implicit && (lost === 'unreachable' || lost === 'expired');
-    return replaceable ? withFlags(error, { retryable: true }) : error;
+    const isReplaceable = handle.implicit && (lost === 'unreachable' || lost === 'expired');
+    return isReplaceable ? withFlags(error, { retryable: true }) : error;
   }
 }

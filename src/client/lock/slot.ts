@@ -36,14 +36,16 @@ interface Holder extends QueueKey, Revisions {
 /** What the transaction that writes a claim has read. */
 interface Written {
   readonly own: KeyValue;
-  /** The slots that other holders have claimed since the note. */
+  /** The slots that other holders have claimed since the read that showed this slot to be free. */
   readonly claims: readonly number[];
   readonly revision: bigint;
 }
 
 const read = { kind: 'read', isUrgent: true } as const;
-/** Three keys are usually enough: the holder's own, the last claim, and one from before that claim's note. */
+/** Usually enough: the holder's own key, the last claim, one from before that claim's note, and one to spare. */
 const recentKeysMin = 4;
+/** How many times more keys each further read asks for, so that a large semaphore needs few reads too. */
+const recentKeysGrowth = 8;
 const lastWrittenFirst = sortFields({ by: 'modRevision', order: 'descending' });
 
 /** For each client and semaphore, a promise that resolves when the client's last claim has succeeded or failed. */
@@ -86,13 +88,13 @@ class Claim {
 
   async run(): Promise<number> {
     let { modRevision } = this.#holder;
-    let free = await this.#readRecent();
+    let free = (await this.#readRecent()) ?? (await this.#readAll());
     // The slot is a random one of the `spread` lowest that are free. The first try takes the lowest, which keeps the
     // note short. Each collision at least doubles the choice, and leaves four slots or more for each claim that it has
     // seen, so that the same holders are unlikely to collide again.
     for (let spread = 1; ;) {
-      const slot = free && pickSlot(free, spread, this.#context.clock.random());
-      if (free === undefined || slot === undefined) {
+      const slot = pickSlot(free, spread, this.#context.clock.random());
+      if (slot === undefined) {
         // This finds a slot, because the other holders are fewer than the limit, and each claims at most one.
         free = await this.#readAll();
         continue;
@@ -100,7 +102,8 @@ class Claim {
       const { own, claims, revision } = await this.#write(slot, free, modRevision);
       // The compare also fails in the retry of a write that was applied, so only the key's value tells.
       const isWritten = decodeIdentity(own.value).slot === slot;
-      if (isWritten && !claims.includes(slot)) return slot;
+      const hasCollided = claims.includes(slot);
+      if (isWritten && !hasCollided) return slot;
       ({ modRevision } = own);
       free = withoutClaims(free, claims, revision);
       spread = Math.max(2 * spread, 4 * claims.length);
@@ -113,7 +116,7 @@ class Claim {
    */
   async #readRecent(): Promise<FreeSlots | undefined> {
     const { queue, mode } = this.#holder;
-    for (let limit = recentKeysMin; limit < mode.capacity; limit *= 8) {
+    for (let limit = recentKeysMin; limit < mode.capacity; limit *= recentKeysGrowth) {
       const request = { ...tagRange(queue, mode.tag), ...lastWrittenFirst, limit: BigInt(limit) };
       const response = await this.#retry((signal) => this.#context.calls.call('range', request, read, { signal }));
       const { kvs, more } = response;
@@ -141,7 +144,7 @@ class Claim {
     return withoutClaims(this.#allFree(), this.#claims(front.kvs), front.revision);
   }
 
-  /** Writes the claim, and reads the claims since the note in the same transaction. */
+  /** Writes the claim with `free` as its note, and reads the claims after `free.revision` in the same transaction. */
   async #write(slot: number, free: FreeSlots, modRevision: bigint): Promise<Written> {
     const { queue, mode, key, token } = this.#holder;
     const value = encodeIdentity({ ...(parseJson(this.#holder.value) as object), ...toFields(free), slot });

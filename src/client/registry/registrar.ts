@@ -7,16 +7,8 @@
  * Two clients may register the same key, and would overwrite each other forever. So only the first put overwrites
  * another holder, and later puts wait until the key is free. The client that started last therefore keeps the key.
  *
- * A `LeaseSource` hides whether the key is under a session, or under leases that are granted for it alone:
- *
- *     method         with leases of its own                        with a session
- *     lease          returns the held lease, or grants a new one   returns the session's lease
- *     put            puts the key                                  also notes its revision, for `release`
- *     detach         stops renewing; the lease is now *former*     does nothing
- *     owns           accepts the held lease and former ones        accepts the session's lease
- *     onRegistered   revokes the former leases                     does nothing
- *     release        revokes all leases, and so deletes the key    deletes the key
- *     exhausted      is never true                                 is true once the session has ended
+ * A `LeaseSource` hides whether the key is under a session, or under leases that are granted for it alone. Those are
+ * replaced when lost, and revoked once the key is put again. A session is not: its end leaves the source *exhausted*.
  *
  * Updates and later puts run in `repeatInBackground`. An attempt that returns `succeeded` is followed by the next at
  * once, one that returns `failed` after a backoff, and any other result ends the loop.
@@ -106,7 +98,7 @@ export class Registrar {
     return this.#current?.lease.held() === true ? this.#current : undefined;
   }
 
-  /** Error of the last attempt to register again. */
+  /** Error of the last attempt to register again, or of a watch on the key. The next registration clears it. */
   get failure(): LeaseError | undefined {
     return this.#failure;
   }
@@ -155,15 +147,15 @@ export class Registrar {
       onAbort(this.#stop.signal, () => stop.abort({ reason: 'closed' } satisfies Loss)),
     ];
     await Promise.all([
-      this.#watchKey(current, stop.signal).then((loss) => stop.abort(loss)),
+      this.#watchKey(current, stop.signal).then((loss) => loss && stop.abort(loss)),
       this.#writeUpdates(current, stop.signal).then((loss) => stop.abort(loss)),
     ]);
     for (const unsubscribe of unsubscribes) unsubscribe();
     return stop.signal.reason as Loss;
   }
 
-  /** Resolves when the key is deleted or taken by another client. If the signal aborts, the result is meaningless. */
-  async #watchKey({ key, lease, revision }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
+  /** Resolves when the key is deleted or taken by another client, or to undefined if the watch ends first. */
+  async #watchKey({ key, lease, revision }: RegisteredKey, signal: AbortSignal): Promise<Loss | undefined> {
     try {
       for await (const event of new Watch(this.#parts.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete') return { reason: 'deleted' };
@@ -177,9 +169,7 @@ export class Registrar {
       // The key cannot be watched, perhaps for lack of permission. The loss of its lease is still detected.
       this.#failure = wrapError(error);
     }
-    // The caller would take a return for a loss, so this waits until it has found one in another way.
-    await new Promise<void>((resolve) => onAbort(signal, resolve));
-    return { reason: 'closed' };
+    return undefined;
   }
 
   /** Writes each new value. Resolves when a write shows the key's loss. After an abort, the result is meaningless. */

@@ -78,13 +78,13 @@ export class Registry {
       encode: (input: InstanceInput) => {
         checkCall('await registration.update(instance)', [input]);
         if (input.addr === '') throw invalidArgument('addr is empty');
-        // A value is encoded before a lease is granted, and is reused under later leases. The lease id is therefore
-        // given as 0.
+        // The value is reused under every lease, so it gets the id for lease 0 (see `Layout.encode`).
         return toBytes(layout.encode(service, idOf(0n), input));
       },
       value: instance,
     };
-    const { ttl = settings.session === undefined ? this.#ttl : undefined } = settings;
+    const defaultTtl = settings.session === undefined ? this.#ttl : undefined;
+    const { ttl = defaultTtl } = settings;
     return await Registration.open(this.#parts, spec, { ...settings, ttl });
   }
 
@@ -128,7 +128,7 @@ export class Registry {
     onRemoved: FollowOptions['gone'],
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     try {
-      let { revision } = view;
+      let yieldedRevision = view.revision;
       const changes = view.changes({ signal });
       let next = changes.next();
       // `next` may reject while the consumer handles the first list. The loop below throws that error, so it is not
@@ -140,8 +140,8 @@ export class Registry {
         if (change.done === true) return;
         if (onRemoved !== undefined) this.#notifyRemoved(service, change.value, onRemoved);
         // The view may be ahead of `changes`, so the list that was last yielded may already include this change.
-        if (view.revision !== revision && this.#changesInstance(service, change.value)) {
-          ({ revision } = view);
+        if (view.revision !== yieldedRevision && this.#changesInstance(service, change.value)) {
+          yieldedRevision = view.revision;
           yield this.#toInstances(service, view.entries());
         }
         next = changes.next();

@@ -99,7 +99,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     id: 'H8',
     what: 'the deadline timer is not reset after the machine was suspended',
-    edits: [edit(renewer, 'if (this.held(lease)) this.#deadlines.schedule(lease);', 'this.held(lease);')],
+    edits: [edit(renewer, 'if (this.checkHeld(lease)) this.#deadlines.schedule(lease);', 'this.checkHeld(lease);')],
     caughtBy: staleHolderInvariants,
     searches,
   },
@@ -123,7 +123,7 @@ export const clientMutants: readonly Mutant[] = [
       edit(
         monitor,
         'this.known.delete(id);',
-        'this.known.delete(id);\n        this.#handOver(next, { ...next, ...event, modRevision: next.token });',
+        'this.known.delete(id);\n        this.#handOver(nearWaiter, { ...nearWaiter, ...event, modRevision: nearWaiter.token });',
       ),
     ],
     caughtBy: ['F3', 'F6', 'F7', 'F8', 'F9'],
