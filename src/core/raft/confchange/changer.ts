@@ -137,6 +137,8 @@ function validateChange(
   const exists = isMember(configuration, id);
   if (isAdd && exists) return 'memberExists';
   if (!isAdd && !exists) return 'memberNotFound';
+  // A longer list could not be encoded. Every new member starts as a learner, so that rejection is the closest.
+  if (isAdd && members.length >= listedMembersMax) return 'tooManyLearners';
   switch (action) {
     case 'addLearner': {
       const manualLearners = configuration.learners.length - (membership.change?.autoPromote.length ?? 0);
@@ -159,6 +161,8 @@ function validateChange(
     case 'add':
     case 'update':
       return undefined;
+    default:
+      return unreachable(action);
   }
 }
 

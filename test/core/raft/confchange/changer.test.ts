@@ -8,6 +8,7 @@ import type { MemberChange } from '../../../../src/core/raft/confchange/member-c
 import {
   decodeMembership,
   encodeMembership,
+  listedMembersMax,
   type Membership,
 } from '../../../../src/core/raft/confchange/membership.ts';
 import { parsePeerUrl } from '../../../../src/transport/peer/address.ts';
@@ -133,6 +134,12 @@ describe('membership changes', () => {
     expect(tryChange(promote(8n), { isInSync: () => false })).toBe('learnerNotReady');
     expect(tryChange(promote(8n), { isHealthy: only(8n) })).toBe('notEnoughStarted');
     expect(tryChange(remove(8n), { isHealthy: only() })).toBeTypeOf('object');
+  });
+
+  test.each([false, true])('rejects a member beyond those that can be encoded (learner: %s)', (isLearner) => {
+    const full = membersAfter(listedMembersMax - 1, add(5_000n));
+    expect(decodeMembership(encodeMembership(full))?.members.length).toBe(listedMembersMax);
+    expect(applyConfChange(full, add(5_001n, isLearner), context(), origin)).toBe('tooManyLearners');
   });
 
   test('a dead member can be removed, and replaced at its address in either order', () => {
