@@ -69,7 +69,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
     yield* scanKeys(lessor, index, [interval], search, smallest);
   } else if (interval === undefined && readable !== undefined && hasFewKeys(lessor, index, readable, countMax)) {
     yield* scanKeys(lessor, index, readable, search, smallest);
-    // This search also finds leases without keys, to which no key leads.
+    // No key leads to the leases without keys, so a second scan, limited to those, adds them.
     yield* scanLeases(lessor, { ...search, withoutKeys: true }, smallest);
   } else {
     yield* scanLeases(lessor, search, smallest);
@@ -100,7 +100,7 @@ function* leaseMatches(lessor: Lessor, id: LeaseId, search: LeaseSearch, pauses:
   if (excludesLease(newest, search)) return false;
   if (another === undefined) return isInInterval(newest, search);
   if (search.readable === undefined && isInInterval(newest, search)) return true;
-  return yield* matches(id, yield* readAllKeys(lessor, id, pauses), search, pauses);
+  return yield* matches(id, yield* readSortedKeys(lessor, id, pauses), search, pauses);
 }
 
 function matchesWithoutKeys(id: LeaseId, { interval, readable, isVisible }: LeaseSearch): boolean {
@@ -120,7 +120,7 @@ function isFiltered({ interval, readable, withoutKeys }: LeaseSearch): boolean {
   return interval !== undefined || readable !== undefined || withoutKeys;
 }
 
-function* readAllKeys(lessor: Lessor, id: LeaseId, pauses: PauseCounter): Steps<Sequence<KeyVersion>> {
+function* readSortedKeys(lessor: Lessor, id: LeaseId, pauses: PauseCounter): Steps<Sequence<KeyVersion>> {
   const keys = yield* listLeaseKeys(lessor, id);
   if (pauses.due(keys.length * slotsPerKey)) yield;
   return keys;
@@ -224,7 +224,8 @@ function* readKeysIfMatching(
   if (pauses.due((1 + keysMax) * slotsPerKey)) yield;
   const newest = lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
   if (!isFiltered(search)) return newest;
-  const allKeys = newest.length < keysMax ? newest : yield* readAllKeys(lessor, id, pauses);
+  const hasAllKeys = newest.length < keysMax;
+  const allKeys = hasAllKeys ? newest : yield* readSortedKeys(lessor, id, pauses);
   if (!(yield* matches(id, allKeys, search, pauses))) return undefined;
   return interval === undefined ? newest : yield* firstKeysIn(interval, allKeys, keysMax, pauses);
 }

@@ -53,14 +53,13 @@ export class BackendWriter {
   #isRetaining = false;
   /** The applied index of the last completed backend write. */
   #backendIndex: Index;
-  /** Callers that wait for the backend to reach an index. */
   #waiters: { readonly index: Index; readonly reply: () => void }[] = [];
   /** The progress of invalidating a backend that was written from a corrupt state. */
   #invalidation: 'none' | 'wanted' | 'done' = 'none';
   /** The index of each snapshot being sent. The entries above that index must be retained. */
-  readonly #pins = new Map<MemberId, Index>();
+  readonly #snapshotsSending = new Map<MemberId, Index>();
   /** The index of each delivered snapshot. After loading it, its receiver needs the entries above that index. */
-  readonly #delivered = new Map<MemberId, Index>();
+  readonly #snapshotsLoading = new Map<MemberId, Index>();
 
   constructor(raft: Raft, ports: Ports, backendIndex: Index, trailingEntriesMax = logTrailingEntriesMax) {
     this.#raft = raft;
@@ -75,7 +74,7 @@ export class BackendWriter {
 
   /** Whether more than the default log tail is retained, for members that lag or are loading a snapshot. */
   get retainsLog(): boolean {
-    return this.#delivered.size > 0 || this.#isRetaining;
+    return this.#snapshotsLoading.size > 0 || this.#isRetaining;
   }
 
   get writing(): boolean {
@@ -89,17 +88,18 @@ export class BackendWriter {
   }
 
   /**
-   * Starts a backend write if none is in flight and one is due, which is after one second or 1 MiB of changes. When
-   * disk space is low it is due immediately, because the log can be compacted only afterwards.
+   * Starts a backend write if none is in flight and one is due, which is after one second or 1 MiB of changes. It is
+   * due at once if a caller waits, or if disk space is low, because the log can be compacted only afterwards.
    */
   flush(machine: StateMachine, nowMs: ActiveTime, diskLow: boolean): void {
     if (this.#writing) return;
+    if (this.#invalidation === 'done') return;
     if (this.#invalidation === 'wanted') {
       this.#invalidation = 'done';
       this.#writing = true;
       this.#ports.backend.write(invalidationBatch(this.#backendIndex));
+      return;
     }
-    if (this.#invalidation !== 'none') return;
     if (machine.appliedIndex !== this.#pending.index) {
       this.#pending = { index: machine.appliedIndex, bytes: machine.pendingBackendBytes };
     }
@@ -148,24 +148,22 @@ export class BackendWriter {
       this.#raft.reportSnapshot(member, 0, false);
       return;
     }
-    this.#pins.set(member, this.#backendIndex);
+    this.#snapshotsSending.set(member, this.#backendIndex);
     this.#ports.snapshots.send(member, this.#raft.term);
   }
 
-  /** Records the result of sending the snapshot at `index` to `member`. */
   onSnapshotSent(member: MemberId, index: Index, ok: boolean): void {
-    this.#pins.delete(member);
-    if (ok) this.#delivered.set(member, index);
+    this.#snapshotsSending.delete(member);
+    if (ok) this.#snapshotsLoading.set(member, index);
     this.#raft.reportSnapshot(member, index, ok);
   }
 
-  /** Resets the writer after a snapshot has replaced the backend and the log. */
   onSnapshotInstalled(index: Index): void {
     this.#backendIndex = index;
     this.#pending.index = -1;
     this.#invalidation = 'none';
-    this.#pins.clear();
-    this.#delivered.clear();
+    this.#snapshotsSending.clear();
+    this.#snapshotsLoading.clear();
     this.#notifyWaiters();
   }
 
@@ -185,11 +183,12 @@ export class BackendWriter {
   #compactLog(diskLow: boolean): void {
     const bytesMax = diskLow ? 0 : logTrailingBytesMax;
     const tailBase = Math.min(this.#backendIndex, this.#raft.indexBeforeTail(this.#trailingEntriesMax, bytesMax));
-    if (diskLow) this.#delivered.clear();
-    const retained = diskLow ? tailBase : this.#retainForLagging(tailBase);
-    this.#isRetaining = retained < tailBase;
-    let upTo = this.#delivered.size === 0 ? retained : Math.min(retained, this.#retainForSnapshots(tailBase));
-    for (const pinned of this.#pins.values()) upTo = Math.min(upTo, pinned);
+    if (diskLow) this.#snapshotsLoading.clear();
+    const laggingBase = diskLow ? tailBase : this.#retainForLagging(tailBase);
+    this.#isRetaining = laggingBase < tailBase;
+    const loadingBase = this.#snapshotsLoading.size === 0 ? tailBase : this.#pruneLoadingSnapshots(tailBase);
+    let upTo = Math.min(laggingBase, loadingBase);
+    for (const pinned of this.#snapshotsSending.values()) upTo = Math.min(upTo, pinned);
     if (upTo <= this.#raft.base.index) return;
     this.#raft.compact(upTo);
     this.#ports.wal.dropUpTo(upTo);
@@ -212,15 +211,15 @@ export class BackendWriter {
    * loads for longer than the tail lasts would need one snapshot after another. Forgets the members that are down, have
    * caught up or are too far behind.
    */
-  #retainForSnapshots(tailBase: Index): Index {
+  #pruneLoadingSnapshots(tailBase: Index): Index {
     const { followers } = this.#raft.status();
     const lowestIndex = this.#raft.indexBeforeTail(logWaitingEntriesMax, logWaitingBytesMax);
     let from = tailBase;
-    for (const [member, index] of this.#delivered) {
+    for (const [member, index] of this.#snapshotsLoading) {
       const follower = followers.find((each) => each.member === member);
       const reachedIndex = Math.max(index, follower?.match ?? 0);
       const isAlive = follower !== undefined && follower.silentTicks <= silentTicksMax;
-      if (!isAlive || reachedIndex >= tailBase || reachedIndex < lowestIndex) this.#delivered.delete(member);
+      if (!isAlive || reachedIndex >= tailBase || reachedIndex < lowestIndex) this.#snapshotsLoading.delete(member);
       else from = Math.min(from, reachedIndex);
     }
     return from;

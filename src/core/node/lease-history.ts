@@ -125,7 +125,7 @@ export class LeaseHistory {
       : this.#read(sequence % revocationsMax);
   }
 
-  /** Returns the lease id if that revocation is still known and was an expiry since this member started. */
+  /** For a sequence below `count`, returns the lease id if it is still known and expired since this member started. */
   expiredIdAt(sequence: number): LeaseId | undefined {
     const position = sequence % revocationsMax;
     const expired = causes[this.#causes.get(position)] === 'expired' && this.#atMs.get(position) !== 0;

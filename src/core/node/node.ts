@@ -183,7 +183,6 @@ export class Node {
     return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
   }
 
-  /** Queues an input and requests a turn. */
   enqueue(input: Input): void {
     this.queue.push(input);
     this.#wake();
@@ -227,9 +226,9 @@ export class Node {
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
-    const didApply = ready !== undefined && ready.committed.length > 0;
+    const mayHaveUnblockedWork = ready !== undefined && ready.committed.length > 0;
     this.#finishTurn(nowMs);
-    this.#scheduleNextTurn(didApply);
+    this.#scheduleNextTurn(mayHaveUnblockedWork);
   }
 
   /**
@@ -238,7 +237,7 @@ export class Node {
    */
   #turnDuringLongCommand(nowMs: ActiveTime): void {
     this.#handleInputs(this.queue.takeStateless(), nowMs);
-    // No lease can expire yet. But the search is bounded per turn, and would fall behind if it paused too.
+    // No expiry is proposed now. But the search for due leases is bounded per turn, and would fall behind if it paused.
     this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
     this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
     const ready = this.raft.takeReady(/* mayApply */ false);
@@ -246,7 +245,7 @@ export class Node {
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
     this.#finishTurn(nowMs);
-    this.#scheduleNextTurn(/* didApply */ true);
+    this.#scheduleNextTurn(/* mayHaveUnblockedWork */ true);
   }
 
   /**
@@ -261,7 +260,6 @@ export class Node {
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
   }
 
-  /** Queues a client's command, unless this member rejects all requests. */
   #queueCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: ActiveTime): void {
     const machine = this.#machine;
     const { proposals, rejectReason } = this.#clients;
@@ -358,8 +356,8 @@ export class Node {
     if (hasStartedWrite) this.health.backend.writeStarted(nowMs);
   }
 
-  #scheduleNextTurn(didApply: boolean): void {
-    if (this.#hasLeftoverWork() || (didApply && this.#hasUnblockedWork())) this.#wake();
+  #scheduleNextTurn(mayHaveUnblockedWork: boolean): void {
+    if (this.#hasLeftoverWork() || (mayHaveUnblockedWork && this.#hasUnblockedWork())) this.#wake();
     else this.#leaderTasks.scheduleWake(this.#ports);
   }
 
@@ -476,6 +474,7 @@ export class Node {
 
   #handleMessage(message: PeerMessage, nowMs: ActiveTime): void {
     this.health.onMessage(message);
+    // The heartbeats of a leader that a majority cannot use would end this member's attempt to elect another.
     if (this.health.isFromLeaderBeingReplaced(message)) return;
     switch (message.type) {
       case 'health':
@@ -539,13 +538,13 @@ export class Node {
    * valid for one term's leader only, so they are dropped, even if this member leads the new term too.
    */
   #handleLeaderChange(nowMs: ActiveTime): void {
-    this.#followRaftRole(nowMs);
+    this.#demotePrimaryIfDeposed(nowMs);
     const hasChanged = this.#clients.redirectIfLeaderChanged(this.raft, nowMs);
     if (hasChanged || this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
   }
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
-  #followRaftRole(nowMs: ActiveTime): void {
+  #demotePrimaryIfDeposed(nowMs: ActiveTime): void {
     this.leaseHistory.observe(this.raft.leader, this.#clock);
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.demoteIfDeposed(), this.raft.term, nowMs);
   }
@@ -555,7 +554,7 @@ export class Node {
    * renewal, so the role is checked again immediately before (L3).
    */
   #respondToLeaseQueries(nowMs: ActiveTime): void {
-    this.#followRaftRole(nowMs);
+    this.#demotePrimaryIfDeposed(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
@@ -580,8 +579,10 @@ export class Node {
 
   #replaceMachine(machine: StateMachine, nowMs: ActiveTime): void {
     this.#machine = this.#applier.attach(machine);
-    this.#followRaftRole(nowMs);
+    // Queries that the old primary still holds would be lost with it.
+    this.#demotePrimaryIfDeposed(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();
+    // After a wrong or dropped state the revision may fall, so the watchers' owners must read the state again.
     if (this.corruptionChecker.suspendReason === undefined) this.watchHub.replaceHistory(machine.history);
     else this.watchHub.replaceCorruptHistory(machine.history);
   }

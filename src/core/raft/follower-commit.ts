@@ -15,7 +15,7 @@ import type { Leadership, RaftState } from './raft-state.ts';
 export function maybeAnnounceDurable(raft: RaftState, leadership: Leadership, to: MemberId, progress: Progress): void {
   const index = Math.min(raft.log.persisted, progress.next - 1);
   if (index <= progress.sentCommit || index < leadership.termStart) return;
-  if (raft.commit < leadership.leaderCommitIndex || leadership.uncommittedBytes > announcedBytesMax) return;
+  if (raft.commit < leadership.followerCommitBarrier || leadership.uncommittedBytes > announcedBytesMax) return;
   if (!isQuorumOfTwo(raft.configuration, raft.id, to)) return;
   leadership.announced = Math.max(leadership.announced, index);
   progress.sentCommit = index;

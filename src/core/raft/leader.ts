@@ -50,7 +50,7 @@ export function becomeLeader(raft: RaftState): void {
     followers: new Map(raft.peerIds().map((member) => [member, new Progress(next)])),
     termStart: next,
     // Followers may commit ahead of the leader only once it has committed this entry (`follower-commit.ts`).
-    leaderCommitIndex: next,
+    followerCommitBarrier: next,
     announced: 0,
     ticks: 0,
     syncGoals: [next, next],
@@ -94,7 +94,7 @@ function switchToConfig(raft: RaftState, leadership: Leadership, before: Configu
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
   assert(isVoter(configuration, raft.id), 'R15: a leader must transfer leadership before it is removed');
   // A configuration changes what a quorum is, so no follower may commit ahead of the leader until it is committed.
-  leadership.leaderCommitIndex = log.lastIndex;
+  leadership.followerCommitBarrier = log.lastIndex;
   const peerIds = raft.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
   for (const member of peerIds) {

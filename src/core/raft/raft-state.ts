@@ -71,11 +71,11 @@ export interface Leadership {
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
   /**
-   * A barrier, not the commit index: the leader announces nothing until it has committed this entry itself, so no
+   * The leader announces nothing until it has committed this entry itself, so no
    * follower commits it first. It is the first entry of the term, a configuration, or a command that the leader must
    * know to be committed before any client does.
    */
-  leaderCommitIndex: Index;
+  followerCommitBarrier: Index;
   /** The highest index that this leader has announced. A follower may have committed up to it. */
   announced: Index;
   /** Ticks since the election. */

@@ -234,7 +234,7 @@ export class Raft {
    */
   requireLeaderCommit(): void {
     const { leadership, log } = this.#state;
-    if (leadership !== undefined) leadership.leaderCommitIndex = log.lastIndex;
+    if (leadership !== undefined) leadership.followerCommitBarrier = log.lastIndex;
   }
 
   /**

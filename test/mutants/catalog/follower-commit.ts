@@ -63,7 +63,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC8',
     what: 'a follower commits a configuration before the leader',
-    edits: [edit('src/core/raft/leader.ts', '  leadership.leaderCommitIndex = log.lastIndex;\n', '')],
+    edits: [edit('src/core/raft/leader.ts', '  leadership.followerCommitBarrier = log.lastIndex;\n', '')],
     caughtBy: ['R15'],
     searches: ['changes'],
   },
@@ -152,7 +152,7 @@ export const followerCommitMutants: readonly Mutant[] = [
   {
     id: 'FC19',
     what: 'the first entry of a term is announced before it is committed',
-    edits: [edit('src/core/raft/leader.ts', 'leaderCommitIndex: next', 'leaderCommitIndex: 0')],
+    edits: [edit('src/core/raft/leader.ts', 'followerCommitBarrier: next', 'followerCommitBarrier: 0')],
     caughtBy: ['R8'],
     searches: ['scenario:withheld-announcements'],
   },

@@ -34,8 +34,8 @@ export const rareMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/node/backend-writer.ts',
-        '    for (const pinned of this.#pins.values()) upTo = Math.min(upTo, pinned);\n',
-        '    if (this.#pins.size > upTo) upTo = 0;\n',
+        '    for (const pinned of this.#snapshotsSending.values()) upTo = Math.min(upTo, pinned);\n',
+        '    if (this.#snapshotsSending.size > upTo) upTo = 0;\n',
       ),
     ],
     caughtBy: ['V4'],
@@ -93,8 +93,8 @@ export const rareMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/core/node/backend-writer.ts',
-        '    this.#pins.delete(member);',
-        '    if (ok) this.#pins.delete(member);',
+        '    this.#snapshotsSending.delete(member);',
+        '    if (ok) this.#snapshotsSending.delete(member);',
       ),
     ],
     caughtBy: ['V6'],

@@ -58,7 +58,7 @@ export class CheckpointScheduler {
     this.#wheel = new TimingWheel(dueMs);
   }
 
-  /** Whether the last `decide` left work for the next turn. */
+  /** Whether the next turn should follow at once. Due leases that the limits of `decide` held back wait for a tick. */
   get isBehind(): boolean {
     return this.#isBehind || this.#repeatFrom < this.#repeatTo;
   }
@@ -83,7 +83,7 @@ export class CheckpointScheduler {
       // The last renewal is unknown or long ago, so a checkpoint is due soon.
       this.#schedule(slot, addMs(leaseMs, Math.min(checkpointIntervalMs(grantedMs), delayMs)));
     } else {
-      // The last renewal was one TTL before the deadline, and the usual delay counts from then.
+      // The last renewal was at `deadlineMs - grantedMs`, and the usual delay counts from then.
       this.#schedule(slot, laterOf(leaseMs, addMs(deadlineMs, delayMs - grantedMs)));
     }
   }
@@ -147,9 +147,9 @@ export class CheckpointScheduler {
   #repeatSlice(dueMs: DueTime): void {
     const end = Math.min(this.#repeatTo, this.#repeatFrom + promotionSliceLeasesMax);
     for (let slot = this.#repeatFrom; slot < end; slot++) {
-      if (this.#table.isLive(slot) && hasCheckpoint(this.#table, slot) && this.#wheel.has(slot)) {
-        this.#wheel.set(slot, dueMs < this.#wheel.dueAt(slot) ? asLeaseTime(dueMs) : this.#wheel.dueAt(slot));
-      }
+      if (!this.#table.isLive(slot) || !hasCheckpoint(this.#table, slot) || !this.#wheel.has(slot)) continue;
+      const scheduledMs = this.#wheel.dueAt(slot);
+      this.#wheel.set(slot, dueMs < scheduledMs ? asLeaseTime(dueMs) : scheduledMs);
     }
     this.#repeatFrom = end;
   }

@@ -19,11 +19,8 @@ import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 import { type DueTime, type LeaseTime, laterOf } from './time.ts';
 
-/**
- * A renewal leaves a lease at its old place in the wheel, so `nextDueMs` has to skip such leases. If they are too many,
- * it gives up, and returns the time up to which it has found no deadline, plus this much.
- */
-const lateMsMax = 20;
+/** How long after a deadline the node may wake for it, if `nextDueMs` has cut its search short. */
+const wakeLateMsMax = 20;
 /**
  * The limit on commands in flight lets clients' writes proceed during a mass expiry. It doubles at this interval for as
  * long as it delays a lease, because clients could otherwise create leases faster than they expire (L4).
@@ -47,7 +44,7 @@ export class Expiry {
   #isBehind = false;
   /** Since when every `findExpiredLeases` has left due leases for a later call, or undefined if the last left none. */
   #throttledSinceMs: DueTime | undefined;
-  /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */
+  /** Slots whose pending decision was removed. `findExpiredLeases` puts them back together, in deadline order. */
   #requeued: number[] = [];
 
   /**
@@ -71,9 +68,12 @@ export class Expiry {
     return this.#isBehind;
   }
 
-  /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. */
+  /**
+   * Returns the next deadline up to `untilMs`, ignoring leases that are already due. A renewal leaves a lease at its
+   * old place in the wheel, so the search skips such leases, but only a bounded number.
+   */
   nextDueMs(untilMs: DueTime): number | undefined {
-    return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax, lateMsMax);
+    return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax, wakeLateMsMax);
   }
 
   /** Deadline of a lease; 0 without one. */
@@ -100,7 +100,7 @@ export class Expiry {
     else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));
   }
 
-  /** Extends the deadline for a renewal that is not acknowledged yet. It puts no lease into the wheel. */
+  /** Extends the deadline for an unacknowledged renewal. Unlike `scheduleNoEarlierThan`, it leaves a taken slot out. */
   extendProvisionally(slot: number, deadlineMs: LeaseTime): void {
     this.#wheel.postpone(slot, deadlineMs);
   }

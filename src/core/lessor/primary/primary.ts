@@ -142,7 +142,7 @@ export class Primary<Key> {
     leaderState.checkpoints.onRenewalReceived(slot, query.receiptMs);
   }
 
-  /** Receives a renewal that must get the response `gone`, as one of an unknown lease does. */
+  /** Receives a renewal of a lease that may hold a lost lock (S16). It gets `gone`, as one of an unknown lease does. */
   refuseRenewal(query: ReceivedQuery<Key>): void {
     this.#gate.push({ ...query, id: NO_LEASE });
   }
@@ -176,7 +176,7 @@ export class Primary<Key> {
   #respondOrHold(leaderState: LeaderState, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
     const slot = this.#table.slotOf(query.id);
     if (this.#gate.needsReadIndex(query, slot)) {
-      this.#gate.deferUntilReadIndex(query, slot);
+      this.#gate.defer(query, slot);
       return undefined;
     }
     if (slot === NO_SLOT) return gone;
@@ -192,7 +192,6 @@ export class Primary<Key> {
     return this.#acknowledge(leaderState, slot, query, leaseMs);
   }
 
-  /** Acknowledges a renewal that has no obstacle. */
   #acknowledge(leaderState: LeaderState, slot: number, query: ReceivedQuery<Key>, leaseMs: LeaseTime): LeaseResponse {
     // A TTL normally counts from the renewal's arrival. But a renewal can wait for an entry for longer than its TTL,
     // and its client sends the next only after this response, when the lease would be due. So it counts from now (L12).
@@ -216,7 +215,9 @@ export class Primary<Key> {
   }
 
   #observeMargin(deadlineMs: LeaseTime, receiptMs: LeaseTime, grantedMs: number): void {
-    if (deadlineMs !== 0) this.#options.observeMargin?.(Math.max(0, timeToLiveMs(deadlineMs, receiptMs)), grantedMs);
+    if (deadlineMs !== NO_DEADLINE) {
+      this.#options.observeMargin?.(Math.max(0, timeToLiveMs(deadlineMs, receiptMs)), grantedMs);
+    }
   }
 
   // ── expiry and checkpoints ──
@@ -336,8 +337,8 @@ export class Primary<Key> {
   /** Returns the remaining TTL of every lease, for `TtlHandover`. */
   *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
-      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : TIME_ZERO;
-      if (deadlineMs === 0) continue;
+      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : NO_DEADLINE;
+      if (deadlineMs === NO_DEADLINE) continue;
       const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, this.#table.grantedMsAt(slot));
       yield { slot, stamp: this.#table.stampAt(slot), remainingMs };
     }
@@ -348,9 +349,26 @@ export class Primary<Key> {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
 
-  // ── notifications from the log and the lease table ──
+  // ── notifications, in the order of a command's life: proposed, committed, applied ──
 
-  /** Starts the TTL of a new lease. */
+  /** Records a command appended at `index`, possibly before the promotion. A write can end a key-bound lease. */
+  onProposed(command: Command, index: Index, term: Term | undefined): void {
+    if (command.type === 'revoke') this.onRevokeProposed(command.id, term);
+    else if (command.type === 'clear') this.#leaderState?.clears.onProposed(command, index);
+    else this.#gate.onWriteProposed(command, index);
+  }
+
+  /** Records a client's revoke, which blocks later renewals of the lease (L2). Before promotion, `term` is required. */
+  onRevokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
+    if (term !== undefined) this.#gate.onRevokeProposed(id, term);
+  }
+
+  /** Advances the commit index, which unblocks renewals that wait for a clear. */
+  commitTo(index: Index): void {
+    this.#leaderState?.clears.commitTo(index, this.#gate.unblock);
+  }
+
+  /** Starts the TTL of a new lease, and resumes the renewals that arrived before its grant was applied here. */
   onGranted(slot: number, leaseMs: LeaseTime): void {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, leaseMs);
     this.#gate.onGranted(slot);
@@ -401,23 +419,6 @@ export class Primary<Key> {
     }
   }
 
-  /** Records a command that this leader appended at `index`, possibly before its promotion. */
-  onProposed(command: Command, index: Index, term: Term | undefined): void {
-    if (command.type === 'revoke') this.onRevokeProposed(command.id, term);
-    else if (command.type === 'clear') this.#leaderState?.clears.onProposed(command, index);
-    else this.#gate.onWriteProposed(command, index);
-  }
-
-  /** Advances the commit index, which unblocks renewals that wait for a clear. */
-  commitTo(index: Index): void {
-    this.#leaderState?.clears.commitTo(index, this.#gate.unblock);
-  }
-
-  /** Records a client's revoke, which blocks later renewals of the lease (L2). Before promotion, `term` is required. */
-  onRevokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
-    if (term !== undefined) this.#gate.onRevokeProposed(id, term);
-  }
-
   /** Unblocks the renewals that waited for a client's revoke. */
   onRevokeApplied(id: LeaseId): void {
     if (this.#leaderState !== undefined) this.#gate.onRevokeApplied(id);
@@ -434,7 +435,7 @@ export class Primary<Key> {
 
   /** Returns the lease's deadline, or 0 if this member does not know it. */
   deadlineMsOf(slot: number): LeaseTime {
-    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? TIME_ZERO;
+    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? NO_DEADLINE;
   }
 
   /** Whether `takeResponses` has left queries for the next turn. */
@@ -475,6 +476,7 @@ export class Primary<Key> {
   }
 }
 
+const NO_DEADLINE: LeaseTime = TIME_ZERO;
 const gone: LeaseResponse = { type: 'gone' };
 
 export function isPrimaryCommand(command: Command): command is PrimaryCommand {

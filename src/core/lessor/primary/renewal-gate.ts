@@ -73,19 +73,19 @@ export class RenewalGate<Key> {
 
   /**
    * A key-bound lease ends with its last key, so it is in danger if unapplied entries may put or delete all its keys.
-   * Only a few are examined. That may overlook a key that is left alone, which merely makes the renewal wait.
+   * To bound the cost, only a few are examined. If another key would keep the lease, the renewal waits needlessly.
    */
   #mayLoseLastKey(id: LeaseId, slot: number): boolean {
     if (!this.#table.isKeyBoundAt(slot)) return false;
     return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
   }
 
-  deferUntilReadIndex(query: ReceivedQuery<Key>, slot: number): void {
+  defer(query: ReceivedQuery<Key>, slot: number): void {
     this.#queries.defer(query);
     if (query.kind === 'keepAlive' && slot !== NO_SLOT) this.#awaitingWrites.add(query.id);
   }
 
-  /** A long command may lie between the grant and a renewal's read index, so the renewal resumes at once (L19). */
+  /** A long command may lie between the grant and a renewal's read index, so the applied grant resumes it (L19). */
   onGranted(slot: number): void {
     if (this.#queries.waiting > 0) this.#queries.resumeRenewals(this.#table.idAt(slot));
   }
@@ -94,7 +94,7 @@ export class RenewalGate<Key> {
     this.#writes.onProposed(command, index);
   }
 
-  /** Advances the applied index. As after a grant, a renewal resumes once the writes to its keys are applied. */
+  /** Resumes the renewals whose lease is gone or no longer in danger. Too early is safe: each is tested again. */
   appliedTo(index: Index): void {
     const hasAdvanced = index > this.#applied;
     this.#applied = index;

@@ -7,7 +7,7 @@
  *   never computed from the memory, so it would not show a bit that has flipped in an untouched value.
  * - Raft finds that the leader's log contradicts entries that this member has committed.
  *
- * In each case service is *suspended*: the member neither serves nor leads (`Condition`).
+ * Service is then *suspended*: the member neither serves nor leads. Corrupt memory waits until a peer has the state.
  * Invariants: D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9 (no unauthenticated
  * peer stops a member).
  */
@@ -34,8 +34,8 @@ export type SuspendReason = 'corrupt' | 'noLeader';
 /**
  * - `wrong`: a digest or the memory check has failed. The state is invalid until a snapshot replaces it.
  * - `missing`: the state was lost, or freed for memory, until a snapshot. `wrongThenMissing` if it was wrong before.
- * - `diverged`: the member has *halted* for good. Its state is valid, may be the only copy of acknowledged writes, and
- *   is kept. A halt raises no alarm, so the other members keep serving.
+ * - `diverged`: the member has *halted* for good with a valid state, which may be the only copy of acknowledged writes.
+ *   A halt raises no alarm, and leaves any other suspended condition as it is, so only `raft.isHalted` always shows it.
  */
 type Condition = 'serving' | 'wrong' | 'missing' | 'wrongThenMissing' | 'diverged';
 
@@ -142,7 +142,7 @@ export class CorruptionChecker {
     this.#raft.halt();
     // A missing state must remain known as such. The API would otherwise authenticate callers against an empty state,
     // in which authentication is disabled.
-    this.#stopServing(this.#condition === 'serving' ? 'diverged' : this.#condition);
+    this.#suspendService(this.#condition === 'serving' ? 'diverged' : this.#condition);
   }
 
   /** Whether this member's state may be sent as a snapshot. Even a leader that serves waits for the others' digests. */
@@ -198,7 +198,7 @@ export class CorruptionChecker {
     const report = this.#lastReport;
     if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
     const mismatch = { member: this.#raft.id, index, digest: report.digest, majority: other };
-    if (agreed) this.#discardState({ type: 'localMismatch', ...mismatch });
+    if (agreed) this.#onStateWrong({ type: 'localMismatch', ...mismatch });
     else this.#memoryCheck.scheduleNow();
   }
 
@@ -207,7 +207,7 @@ export class CorruptionChecker {
     for (const mismatch of mismatches) {
       const { member: to, index, majority: digest } = mismatch;
       if (!this.#alarms.has(to)) this.#alarms.set(to, 'wanted');
-      if (to === from) this.#discardState({ type: 'localMismatch', ...mismatch });
+      if (to === from) this.#onStateWrong({ type: 'localMismatch', ...mismatch });
       else {
         this.#ports.report({ type: 'peerMismatch', ...mismatch });
         this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: true });
@@ -220,23 +220,21 @@ export class CorruptionChecker {
    * alarm. Until another member can replace the state, it is the only copy, and this member keeps serving.
    */
   #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
-    if (!this.#isMemoryCorrupt) {
-      const hasFoundNoFault = this.#memoryCheck.step(machine, nowMs);
-      if (hasFoundNoFault) return;
-      this.#isMemoryCorrupt = true;
-      if (!this.#raft.peerHasState) this.#ports.report({ type: 'memoryCorrupt', stateDiscarded: false });
-    }
-    if (this.#raft.peerHasState) this.#discardState({ type: 'memoryCorrupt', stateDiscarded: true });
+    const isNewFault = !this.#isMemoryCorrupt && !this.#memoryCheck.step(machine, nowMs);
+    if (isNewFault) this.#isMemoryCorrupt = true;
+    if (!this.#isMemoryCorrupt) return;
+    if (this.#raft.peerHasState) this.#onStateWrong({ type: 'memoryCorrupt', stateDiscarded: true });
+    else if (isNewFault) this.#ports.report({ type: 'memoryCorrupt', stateDiscarded: false });
   }
 
-  #discardState(diagnostic: Diagnostic): void {
+  #onStateWrong(diagnostic: Diagnostic): void {
     this.#backendWriter.invalidate();
     this.#ports.report(diagnostic);
-    this.#suspend('wrong');
+    this.#awaitSnapshot('wrong');
   }
 
   suspendForMissingState(): void {
-    this.#suspend(this.#wasWrong() ? 'wrongThenMissing' : 'missing');
+    this.#awaitSnapshot(this.#wasWrong() ? 'wrongThenMissing' : 'missing');
   }
 
   #wasWrong(): boolean {
@@ -244,12 +242,12 @@ export class CorruptionChecker {
   }
 
   /** Stops serving, leading and applying until a snapshot is installed. */
-  #suspend(condition: Condition): void {
+  #awaitSnapshot(condition: Condition): void {
     this.#raft.discardState();
-    this.#stopServing(condition);
+    this.#suspendService(condition);
   }
 
-  #stopServing(condition: Condition): void {
+  #suspendService(condition: Condition): void {
     this.#condition = condition;
     // A mismatch found later would discard a state that a halt must keep, or hide that the state is missing.
     this.#ownReport = undefined;

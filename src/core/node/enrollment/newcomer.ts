@@ -78,8 +78,8 @@ interface RunningMember {
 }
 
 /**
- * Answers arrive at different times, and a member may agree to another founder after its answer. So the founder needs
- * the same IDs twice, which shows that all had agreed to it at one moment (`FoundingAgreement`):
+ * Two processes may have the founder's name, and a member may agree to the other after it has answered this one. So the
+ * founder needs the same IDs twice, which shows that all had agreed to it at one moment (`FoundingAgreement`):
  *
  *     poll   phase        the others' answers    decision
  *     1      status       empty                  repeat, and ask for IDs from now on
@@ -102,7 +102,7 @@ const clusterToken = 'cluster file';
 
 export class Newcomer {
   readonly options: NewcomerOptions;
-  /** The member ID with which this process claims its name, or founds the cluster. */
+  /** Its member ID as a claimant or as the founder. The other first members are listed by their founding IDs. */
   readonly #id: MemberId;
   /** When this process began to listen for peers. */
   readonly #startMs: number;

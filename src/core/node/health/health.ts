@@ -57,7 +57,7 @@ export interface Problem {
 /** The time after which a backend write counts as hung. */
 const backendWriteMsMax = 60_000;
 
-/** `hostMs` is all time since the node's start. Unlike `nowMs`, it includes stalls. */
+/** `hostMs` includes stalls, which delay reports too. `nowMs` does not, so a stall does not look like a hung disk. */
 type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 /** The fields of a report that other parts of the node supply. */
 type ReportedState = () => { readonly appliedTerm: Term; readonly space: SpaceStatus };
@@ -121,7 +121,7 @@ export class Health {
     this.#interval.beginNext(hostMs);
     this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
-    const { isIdle } = this.wal;
+    const { isIdle } = this.wal; // `takeSample` resets it.
     this.#latency = { diskMs: Math.round(this.wal.takeSample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
     this.#diskSlowness.add(this.#latency.diskMs);
     if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers, this.#clock.nowMs);
@@ -130,11 +130,11 @@ export class Health {
     this.sendReports();
   }
 
+  /** An unreachable peer is asked to respond at once, so that a restored link is noticed after one round trip. */
   sendReports(): void {
     for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });
   }
 
-  /** `isApplying` means that a long command is being applied. */
   receive(report: HealthReport, isApplying: boolean): void {
     const { from } = report;
     const peer = this.#peers.get(from);
@@ -149,7 +149,7 @@ export class Health {
     }
   }
 
-  /** Any message shows that its link may work again, and a pre-vote that another follower is replacing the leader. */
+  /** Any message shows that its link may work again. A pre-vote shows that a follower wants to replace the leader. */
   onMessage({ type, from }: PeerMessage): void {
     if (this.isCutOff) this.#requestReport(from);
     if (type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
@@ -187,7 +187,7 @@ export class Health {
     add(this.#raft.id, this.isCutOff ? 'cut_off' : undefined);
     add(this.#raft.id, shortageProblem(this.#state().space.shortage));
     for (const [member, peer] of this.#peers) {
-      if (peer.isSending) add(member, this.#diskProblem(peer.report?.diskPendingMs ?? 0, peer.disk));
+      if (peer.reportsArrive) add(member, this.#diskProblem(peer.report?.diskPendingMs ?? 0, peer.disk));
       add(member, linkProblem(peer));
       add(member, shortageProblem(peer.shortage));
     }
@@ -257,7 +257,7 @@ function shortageProblem(shortage: Shortage | undefined): ProblemKind | undefine
 }
 
 function linkProblem(peer: PeerHealth): ProblemKind | undefined {
-  if (!peer.isSending) return 'unreachable';
-  if (!peer.isReceiving) return 'one_way_link';
+  if (!peer.reportsArrive) return 'unreachable';
+  if (!peer.echoesArrive) return 'one_way_link';
   return peer.link.isSlow ? 'slow_link' : undefined;
 }

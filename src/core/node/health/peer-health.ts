@@ -52,13 +52,12 @@ export class PeerHealth {
     this.link = new SlownessDetector(electionTimeoutMs);
   }
 
-  /** Whether the peer's reports arrive. */
-  get isSending(): boolean {
+  get reportsArrive(): boolean {
     return this.#intervalsWithoutReport < reportsPerTimeout;
   }
 
   /** Whether the peer confirms that this member's reports arrive. */
-  get isReceiving(): boolean {
+  get echoesArrive(): boolean {
     return this.#intervalsWithoutEcho < reportsPerTimeout;
   }
 
@@ -68,12 +67,12 @@ export class PeerHealth {
   }
 
   get shortage(): Shortage | undefined {
-    return this.isSending ? this.report?.space?.shortage : undefined;
+    return this.reportsArrive ? this.report?.space?.shortage : undefined;
   }
 
   /** Whether entries reach the peer's disk. */
   get canStore(): boolean {
-    return this.isReceiving && (this.report?.diskPendingMs ?? 0) <= this.#timeoutMs;
+    return this.echoesArrive && (this.report?.diskPendingMs ?? 0) <= this.#timeoutMs;
   }
 
   /** Whether a *timely* echo, which takes less than a third of an election timeout, arrived within about the last. */
@@ -98,7 +97,7 @@ export class PeerHealth {
 
   /** The peer's Unix time, if it reports that. */
   wallMsAt(hostMs: number): number | undefined {
-    const wallMs = this.isSending ? this.report?.wallMs : undefined;
+    const wallMs = this.reportsArrive ? this.report?.wallMs : undefined;
     return wallMs === undefined ? undefined : wallMs + hostMs - this.#receivedMs;
   }
 
@@ -136,7 +135,7 @@ export class PeerHealth {
     this.peakLatencyMs *= peakDecay;
     this.isReportRequested = false;
     this.shortageIntervals = this.report?.space?.shortage === undefined ? 0 : this.shortageIntervals + 1;
-    this.disk.add(this.isSending ? (this.report?.diskMs ?? 0) : 0);
-    this.link.add(this.isReceiving ? this.roundTripMs : 0);
+    this.disk.add(this.reportsArrive ? (this.report?.diskMs ?? 0) : 0);
+    this.link.add(this.echoesArrive ? this.roundTripMs : 0);
   }
 }

@@ -82,7 +82,7 @@ export class SlowLeaderDetector {
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
       if (peer?.shortage !== undefined) return false;
-      return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * slownessRatio < latencyMs;
+      return peer?.report !== undefined && peer.reportsArrive && peer.peakLatencyMs * slownessRatio < latencyMs;
     });
     const thresholdMs = slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);
     // A disk that was slow and is now idle may have recovered, so wait for its next write.

@@ -79,6 +79,7 @@ export class LeaderTasks {
   readonly #recovery: Recovery;
   readonly #maintenance: MaintenanceCommands;
   readonly #commitDelay = new CommitDelay();
+  /** The first part of the phase `primary`: queries get responses, but no lease expires yet. */
   #isSettingDeadlines = false;
   /** The queries that wait to join a round, because they arrived in this turn or before the promotion. */
   #unticketed: ReceivedQuery<QueryKey>[] = [];
@@ -128,7 +129,8 @@ export class LeaderTasks {
    */
   promoteIfDue(entry: Entry, termBefore: Term): void {
     if (entry.term !== this.leaderTerm || this.#phase() === 'primary') return;
-    // After a restore from a backup, a lock's checkpoint may predate a renewal. `beginWait` removes it first (S16).
+    // After a restore from a backup, a lock's checkpoint may predate a renewal. The promotion is then put off until a
+    // later entry, `beginWait`, has removed such checkpoints (S16).
     if (this.#recovery.isPending(this.#machine)) return;
     const { leaseMs, dueMs } = this.#clock;
     // TTLs from the previous leader count only if its log ended here when it sent them.

@@ -56,7 +56,7 @@ export class Space {
   /** Whether history counts as used space, because `HistoryLimit` may not compact it. */
   readonly #countsHistory: boolean;
   #limits: ClusterLimits;
-  /** The voters with a shortage if no majority has room, and otherwise none. */
+  /** The voters with a shortage if no majority has room. That may be none, as when they are merely down. */
   #blockingMembers: readonly MemberId[] = [];
   #hasMajorityRoom = true;
   #ticks = 0;
@@ -91,10 +91,7 @@ export class Space {
     return this.#countsHistory ? this.#machine().sizeBytes : this.#machine().liveBytes;
   }
 
-  /**
-   * Whether a delete could decide if the next write fits. The node then keeps followers from committing first, so that
-   * the leader knows of every delete whose client has a response.
-   */
+  /** Whether so little space is left that a delete could decide if the next write fits. */
   get isNearQuota(): boolean {
     return (
       this.usedBytes + ampleQuotaBytes > this.#limits.writeQuotaBytes ||
@@ -242,8 +239,9 @@ export class Space {
     const peer = this.#health.peers.get(member);
     if (peer?.report?.space?.shortage === undefined || peer.shortageIntervals < drainIntervals) return false;
     if (!this.#hasMajorityRoom && isVoter(this.#raft.configuration, member)) return false;
-    // Reports do not include the reserve, so this member's stands in for the peer's.
-    return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
+    const reserveStartBytes = peer.report.space.capacityBytes;
+    // Reports do not include the reserve's size, so this member's stands in for the peer's.
+    return this.#machine().sizeBytes > reserveStartBytes + overshootRatio * this.local.reserveBytes;
   }
 
   /**
