@@ -14,7 +14,7 @@ import { LastServing } from './last-serving.ts';
  * - `current`: the member has caught up, and serves.
  * - `checking`: it does not know yet how far behind it is. Requests wait.
  * - `behind`: another member leads, and this one needs longer than requests should wait. They are refused.
- * - `isolated`: it cannot catch up, and serves what it can from its own state.
+ * - `isolated`: it cannot catch up, or is corrupt. Requests pass, and get its own state or its error.
  * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and
  *   watches and waits end.
  */
@@ -119,7 +119,6 @@ export class CatchUp {
   update(): void {
     const { clock, isCutOff, lacksSpace, suspendReason } = this.#member;
     this.#lastServing.observeCutOff(isCutOff, clock.nowMs());
-    // The clients of a corrupt member must see that error, and `isolated` lets their requests through to it.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (lacksSpace) this.#enter('outOfSpace');
     else this.#advance();
@@ -137,6 +136,7 @@ export class CatchUp {
       case 'behind':
         if (this.#member.status().isLeader) this.#applyLeaderLimit();
         else this.#applyFollowerLimits({ hasContact: this.#hasLeaderContact() });
+        // A limit may just have led to a state that needs no barrier.
         if (this.isInProgress) this.#requestBarrier();
         break;
       case 'servingAsLeader':
@@ -188,7 +188,7 @@ export class CatchUp {
   #canReceiveLog(): boolean {
     const { leader, isLeader } = this.#member.status();
     if (!this.#member.isCutOff) return leader !== NO_MEMBER;
-    // A follower with a slow link counts as cut off even while it receives the log, so the cause decides.
+    // A follower stays cut off during the return delay, but gets the log unless its link or disk has failed.
     if (isLeader || !this.#hasLeaderContact()) return false;
     return !this.#hasProblem(leader, 'unreachable') && !this.#hasProblem(this.#member.header().memberId, 'hung_disk');
   }

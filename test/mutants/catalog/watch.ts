@@ -56,8 +56,8 @@ export const watchMutants: readonly Mutant[] = [
       // The barrier for a watcher that starts ahead would otherwise wait for the hub too.
       edit(
         progress,
-        'hub.revision < this.#unconfirmedStart',
-        'this.#api.member.state.revision < this.#unconfirmedStart',
+        'hub.revision < this.#resumeRevisionMax',
+        'this.#api.member.state.revision < this.#resumeRevisionMax',
       ),
     ],
     caughtBy: ['W10'],

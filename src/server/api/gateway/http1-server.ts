@@ -6,13 +6,13 @@
  * whether or not data flows. The socket's *inactivity timeout* (`socket.setTimeout`) starts again whenever data flows.
  * Node's server handles it by destroying the socket, and resets it between requests.
  *
- *     state of the connection                            deadline
- *     before the first request                           the one that `ClientListener` has set
- *     no request is open                                 `idleMs`
- *     the client sends a request or reads a response     `requestMs`
- *     the client waits for the server                    none
+ *     state of the connection (the first that applies)   deadline
  *     a complete response is unread at the deadline      none, but an inactivity timeout of `requestMs`
  *     the client has half-closed it                      `halfClosedMs`
+ *     before the first request                           the one that `ClientListener` has set
+ *     the client waits for the server                    none
+ *     the client sends a request or reads a response     `requestMs`
+ *     no request is open                                 `idleMs`
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -135,7 +135,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     this.#connections.get(request.socket)?.closeCallbacks.set(request, callback);
   }
 
-  /** A client may need any time to read a large response, so it is aborted only if the client stops reading. */
+  /** The request stays in `waiting` until its last part is written, so only this inactivity timeout can abort it. */
   beginLargeResponse({ socket }: HttpRequest): void {
     socket.setTimeout(this.#timeouts.requestMs);
   }

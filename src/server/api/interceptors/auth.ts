@@ -34,7 +34,7 @@ import { wire } from '../wire/messages.ts';
 import { withCheck } from './check.ts';
 
 type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied' | 'teamWithdrawn' | 'sharedWithdrawn';
-/** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
+/** The member cannot check credentials while it awaits a snapshot (`noLeader`), or lags a token (`catchingUp`). */
 type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
 interface MethodAuth extends Api {
@@ -71,23 +71,23 @@ function checkUnary(call: Unary, auth: MethodAuth): Unary {
   const { name, member, logins } = auth;
   // etcd's unary Lock and Election methods report these errors with the code Unknown.
   const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
-  const checked: Unary = (request, ctx, reply) => {
+  const checkAndCall: Unary = (request, ctx, reply) => {
     const error = countAndAuthenticate(auth, ctx);
     if (error === undefined) call(request, ctx, reply);
     else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
-  const checkedAfterBarrier: Unary = (request, ctx, reply) => {
-    const response = member.barrier(ctx).then(() => callUnary(checked, request, ctx));
+  const catchUpFirst: Unary = (request, ctx, reply) => {
+    const response = member.barrier(ctx).then(() => callUnary(checkAndCall, request, ctx));
     settle(reply, response);
   };
   // A request stays in memory while it waits for the barrier, so it counts against its client's limit meanwhile.
-  const afterBarrier = admitUnary(checkedAfterBarrier, auth.admission);
+  const admitAndCatchUp = admitUnary(catchUpFirst, auth.admission);
   return (request, ctx, reply) => {
     // Another member may have issued the token for a new password that this one has not applied yet. The token must not
     // be rejected for that, so this member first catches up through a read barrier.
     const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
-    if (mustWait) afterBarrier(request, ctx, reply);
-    else checked(request, ctx, reply);
+    if (mustWait) admitAndCatchUp(request, ctx, reply);
+    else checkAndCall(request, ctx, reply);
   };
 }
 
@@ -176,7 +176,7 @@ export function authenticate(
   const { authorizer } = member.state;
   if (!authorizer.enabled) return identifyWhileDisabled(logins, ctx);
   const { certificateName } = ctx;
-  // Old data, such as a copied directory, may still have the user of a withdrawn file.
+  // Old data, such as a copied directory, may still have the user of a team's withdrawn file.
   if (certificateName !== undefined && member.options.withdrawnUsers?.has(certificateName)) return 'teamWithdrawn';
   // A unary RPC has waited for a barrier in this case (`checkUnary`). Others get an error that their clients retry.
   if (logins.isTokenAhead(ctx)) return 'catchingUp';

@@ -78,11 +78,10 @@ export function checkCatchUp(api: Api): Interceptor {
   return (method, name) => {
     if (traitsOf(name).catchUp === 'served') return method;
     const isKeepAlive = name.endsWith('KeepAlive') || name === renewLockMethod;
-    /** Whether the RPC may run now, by the table at the top. `request` is given only for unary RPCs. */
+    /** Whether the RPC's cell in the table at the top is "runs". `request` is given only for unary RPCs. */
     const isServed = (ctx: CallContext, request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
-      // Renewals have no time to wait, and it is the leader that decides them. The exception is a suspended
-      // member, whose state is corrupt or missing, and must not be served at all.
+      // The state of a suspended member is corrupt or missing, and must not be served at all.
       if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
       if (name === txnMethod) return forwardsRelease(member, ctx, request as Uint8Array);
       // A member that is out of space may have stopped applying the log. Its snapshots would replace good backups.
@@ -148,10 +147,10 @@ function forwardsRelease({ catchUp }: Member, ctx: CallContext, txn: Uint8Array)
 }
 
 /**
- * Whether a member that has not caught up still passes renewals to the leader. It does while it is `checking`, but not
- * once it is `behind`. One that is out of space may stop applying the log, and so miss that a user was deleted (A1). It
- * therefore passes them on only while authentication is disabled. If that has been enabled without its knowledge, the
- * leader ignores its renewals.
+ * Whether a member that has not caught up accepts new renewal RPCs. It does while `checking`, because they have no time
+ * to be held, and the leader decides them. Once it is `behind`, a refusal moves the holder to a member that can serve
+ * its other requests too. One that is out of space may miss that a user was deleted (A1), so it accepts them only while
+ * authentication is disabled. If that has been enabled without its knowledge, the leader ignores its renewals.
  */
 export function forwardsRenewals({ catchUp, state }: Member): boolean {
   return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);
@@ -231,6 +230,12 @@ function refuse({ ctx, method, fail }: HeldCall, { refusal }: Member['catchUp'])
 /** Pauses a stream. The returned function resumes it, calls `start`, and delivers requests read before the pause. */
 function pauseUntilStarted(incoming: Incoming, start: (resumed: Incoming) => void): () => void {
   let sink: Sink | undefined;
+  const resumed: Incoming = {
+    listen: (listener) => (sink = listener),
+    pause: () => incoming.pause(),
+    resume: () => incoming.resume(),
+  };
+  // Deliveries that are put off until `start` has called `resumed.listen`, and so has set `sink`.
   const early: (() => void)[] = [];
   incoming.listen({
     message: (bytes) => {
@@ -244,7 +249,7 @@ function pauseUntilStarted(incoming: Incoming, start: (resumed: Incoming) => voi
   return () => {
     // Transports resume asynchronously, so no new request can overtake the early ones, which are delivered below.
     incoming.resume();
-    start({ listen: (listener) => (sink = listener), pause: () => incoming.pause(), resume: () => incoming.resume() });
+    start(resumed);
     for (const deliver of early.splice(0)) deliver();
   };
 }

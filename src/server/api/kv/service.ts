@@ -78,8 +78,7 @@ export function kvService(api: Api): ServiceMethods {
     requestBytes: number,
   ): Promise<UnaryResponse> => {
     const written = await write(member, command, command.type, ctx, requestBytes);
-    // Encoding stored keys and values takes time, so such a response waits for the scheduler.
-    if (mayBeLarge(written.result)) return member.scheduler.run('request', () => respond(written, ctx), ctx.peer);
+    if (isSlowToEncode(written.result)) return member.scheduler.run('request', () => respond(written, ctx), ctx.peer);
     return respond(written, ctx);
   };
   /** Most reads are of one key. They need no steps, and a small value is encoded straight from the store. */
@@ -156,6 +155,7 @@ export function kvService(api: Api): ServiceMethods {
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
       const parsing = parseTxn(flatTxnRequest.decode(txn), ctx);
       const parsed = parsing instanceof Promise ? await parsing : parsing;
+      // A lease is granted only for a put that uses it (L18), so a read-only txn grants none.
       if (parsed.readOnly) return await readTxn(parsed, ctx);
       const command = newLeases.length === 0 ? parsed.txn : withLeases(parsed.txn, newLeases);
       const response = await writeTxn(command, ctx, requestBytes);
@@ -239,8 +239,8 @@ function isSerializable(message: TxnRequest): boolean {
 /** A txn result with more responses than this counts as large without further inspection. */
 const inspectedResponsesMax = 512;
 
-/** Whether the response may contain many nested responses, or stored keys and values. Large ones are in `found`. */
-function mayBeLarge(result: TxnOpResult): boolean {
+/** Whether the result has many nested responses, or any stored keys and values, which `found` holds if large. */
+function isSlowToEncode(result: TxnOpResult): boolean {
   if (isPlainPut(result)) return false;
   let inspected = 0;
   const visit = (each: TxnOpResult): boolean => {

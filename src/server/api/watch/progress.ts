@@ -8,8 +8,7 @@
  *
  * The member's `WatchHub` *wakes* the watchers for which a revision has events. Each then *lags* until the stream has
  * sent those (stream.ts). The hub does so after each log entry, so `hub.revision` is behind `state.revision`, that of
- * the store, while an entry is partly applied. A progress response carries `hub.revision`. It may be sent for a watcher
- * if `hub.canReportProgress`: the watcher has no events left, and the hub has reached its start.
+ * the store, while an entry is partly applied. A progress response carries `hub.revision`.
  *
  * Invariants: W2 (no event is delivered twice), W6 (progress never overtakes events), W10 (nothing precedes a
  * watcher's start).
@@ -36,8 +35,8 @@ export class StreamProgress {
   #request: 'none' | 'pending' | 'awaitingBarrier' = 'none';
   /** The store's revision at the last create or progress request. No lower one is sent in response to a request. */
   #revisionMin = 0;
-  /** The highest revision after which a watcher has started since the last barrier; 0 if none has. */
-  #unconfirmedStart = 0;
+  /** The highest `startsAfter` of the watchers that were added since the last barrier; 0 if there are none. */
+  #resumeRevisionMax = 0;
   #retryTimer: HostTimer | undefined;
   readonly #periodicTimer: HostTimer;
   #isSendingPeriodic = false;
@@ -59,7 +58,7 @@ export class StreamProgress {
   onWatcherAdded(entry: StreamWatcher): void {
     const { member } = this.#api;
     const { spec, startsAfter } = entry.watcher;
-    this.#unconfirmedStart = Math.max(this.#unconfirmedStart, startsAfter);
+    this.#resumeRevisionMax = Math.max(this.#resumeRevisionMax, startsAfter);
     if (!isLockWait(spec, this.#ctx, member)) return;
     this.#lockWaits ??= new LockWaits(member, this.#stream, this.#outgoing, this.#ctx);
     this.#lockWaits.add(entry);
@@ -88,7 +87,7 @@ export class StreamProgress {
     this.#revisionMin = this.#api.member.state.revision;
   }
 
-  /** Responds to a pending progress request, or arranges to be called again. */
+  /** Responds to a pending progress request. Each branch that puts the response off leads to another call. */
   sendIfRequested(): void {
     if (this.#request !== 'pending') return;
     // Events come first. The stream calls this again once it has sent them.
@@ -98,9 +97,9 @@ export class StreamProgress {
       // An entry is partly applied. Its end wakes this stream only if it has events for it, so the stream polls.
       this.#retrySoon();
     } else if (hub.waking) {
-      // Some watchers may have events without being in `watchers.lagging` yet.
+      // The hub is still waking watchers, so some may have events without being in `watchers.lagging` yet.
       this.#stream.scheduleSend();
-    } else if (hub.revision < this.#unconfirmedStart) {
+    } else if (hub.revision < this.#resumeRevisionMax) {
       void this.#retryAfterBarrier();
     } else {
       this.#request = 'none';
@@ -122,19 +121,21 @@ export class StreamProgress {
    */
   async #retryAfterBarrier(): Promise<void> {
     this.#request = 'awaitingBarrier';
-    // The barrier covers only the starts so far. One that is still ahead of the store afterwards lies in the future.
-    const start = this.#unconfirmedStart;
-    this.#unconfirmedStart = 0;
+    // One barrier per watcher suffices: a revision that is missing after it does not exist on any member yet.
+    const resumeRevision = this.#resumeRevisionMax;
+    this.#resumeRevisionMax = 0;
     try {
       await this.#api.member.barrier(this.#ctx);
     } catch (error) {
       this.#request = 'none';
-      this.#unconfirmedStart = Math.max(this.#unconfirmedStart, start);
+      this.#resumeRevisionMax = Math.max(this.#resumeRevisionMax, resumeRevision);
       reportIfBug(error, this.#api.onBug);
       return;
     }
     this.#request = 'pending';
-    if (!this.#stream.isClosed) this.onProgressRequest();
+    if (this.#stream.isClosed) return;
+    this.#revisionMin = this.#api.member.state.revision;
+    this.sendIfRequested();
   }
 
   // ── periodically ──

@@ -143,7 +143,7 @@ function toLeafOp(op: RequestOp): TxnOp {
   if (op.request === 'requestRange' && op.requestRange) return toRange(op.requestRange);
   if (op.request === 'requestPut' && op.requestPut) return toPut(op.requestPut);
   if (op.request === 'requestDeleteRange' && op.requestDeleteRange) return toDeleteRange(op.requestDeleteRange);
-  throw rpcError('keyNotFound');
+  throw rpcError('keyNotFound'); // etcd's error for an empty operation
 }
 
 function toCompare(message: CompareMessage): Compare {
