@@ -8,6 +8,7 @@
  * and `lostLeases` the last one before its expiry, and the result of pinging its client. These two use `member.clock`.
  */
 import { toBytes } from '../../../base/bytes.ts';
+import { NO_SLOT } from '../../../base/collections/id-table.ts';
 import type { Incident, RevocationRecord } from '../../../core/node/lease-history.ts';
 import type { LeaseId } from '../../../core/store/commands/command.ts';
 import { containsKey } from '../../../core/store/mvcc/intervals.ts';
@@ -17,7 +18,7 @@ import type { Member } from '../member.ts';
 import { type Api, unary } from '../method.ts';
 import type { ServiceMethods } from '../rpc-traits.ts';
 import type { Sparse } from '../wire/codec.ts';
-import { throwIfDenied } from '../wire/errors.ts';
+import { reportIfBug, throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';
 import type { Message } from '../wire/messages.ts';
 import type { LeaseCaller } from './callers.ts';
@@ -27,7 +28,7 @@ const keyBytesMax = 256;
 /** Bounds the search for a key that the caller may read. */
 const searchedKeysMax = 1_000;
 const incidentsMax = 100;
-/** Timeout of the TTL query. The rest of the report is still useful if the leader does not respond. */
+/** Timeout of each query to the leader. The rest of the report is still useful if the leader does not respond. */
 const leaderTimeoutMs = 1_000;
 
 const causes: Readonly<Record<RevocationRecord['cause'], number>> = {
@@ -53,13 +54,14 @@ const incidentKinds: Readonly<Record<Incident['type'], number>> = {
   thawed: IncidentKind.THAWED,
 };
 
-export function explainService({ member, headers }: Api): ServiceMethods {
+export function explainService(api: Api): ServiceMethods {
+  const { member, headers } = api;
   return {
     '/leasehold.v1.Lease/Explain': unary('Explain', async (request, ctx) => {
       const id = toBigInt(request.id);
       // A team is kept to its own leases, even after their end. The keys of a live lease are checked later.
       if (!member.state.authorizer.isVisible(ctx.caller, id)) throwIfDenied('permissionDenied');
-      const life = await describeLiveLease(member, id, ctx);
+      const life = await describeLiveLease(api, id, ctx);
       // If the lease has just expired, its client is being pinged. The result of that belongs in the report.
       member.lostLeases.poll();
       const lost = member.lostLeases.get(id);
@@ -89,16 +91,21 @@ export function explainService({ member, headers }: Api): ServiceMethods {
  * leader does not respond, the TTLs are omitted, which clients read as 0. So a known `leftMs` is at least 1.
  */
 async function describeLiveLease(
-  member: Member,
+  { member, onBug }: Api,
   id: LeaseId,
   { caller, signal, timeoutMs = leaderTimeoutMs, peer }: CallContext,
 ): Promise<Sparse<Message<'LeaseLife'>> | undefined> {
-  const ttl = await member.timeToLive(id, { caller, signal, timeoutMs: Math.min(timeoutMs, leaderTimeoutMs) });
+  const query = { caller, signal, timeoutMs: Math.min(timeoutMs, leaderTimeoutMs) };
+  const ttl = await member.timeToLive(id, query);
+  // This member can tell how the lease ended only once it has applied the revocation too.
+  if (ttl.type === 'gone' && member.state.lessor.slotOf(id) !== NO_SLOT) {
+    await member.barrier(query).catch((error: unknown) => reportIfBug(error, onBug));
+  }
   // A long command, such as the revocation of a lease with many keys, may be only partly applied.
   await member.whenFullyApplied();
   const { lessor, authorizer } = member.state;
   const slot = lessor.slotOf(id);
-  if (ttl.type === 'gone' || slot < 0) return undefined;
+  if (ttl.type === 'gone' || slot === NO_SLOT) return undefined;
   if (authorizer.enabled) {
     throwIfDenied(await member.scheduler.runSteps('bulk', authorizer.checkLease(caller, id, 'read'), peer));
   }

@@ -5,6 +5,7 @@ import { authChange } from '../../../../src/core/store/commands/auth-change.ts';
 import { internalCaller } from '../../../../src/core/store/commands/caller.ts';
 import { LeaseCallers } from '../../../../src/server/api/lease/callers.ts';
 import { clientStateOf, LostLeases } from '../../../../src/server/api/lease/lost-leases.ts';
+import { UnavailableError } from '../../../../src/server/api/wire/errors.ts';
 import { toNumber } from '../../../../src/server/api/wire/int64.ts';
 import { wire } from '../../../../src/server/api/wire/messages.ts';
 import { type ConnectionLiveness, callUnary, type Unary } from '../../../../src/transport/rpc/service.ts';
@@ -72,6 +73,17 @@ test('reports the keys and client of a live lease, and whether a removed lease e
   const revoked = await explain(6);
   expect([revoked.end.cause, revoked.end.revokedBy, revoked.renewals]).toEqual([2, alive.renewals.address, null]);
   expect(await explain(8)).toMatchObject({ life: null, end: null, renewals: null });
+});
+
+test('reports the end of a lease whose expiry the leader has applied before this member', async () => {
+  const { member } = fixture;
+  member.apply({ type: 'grant', id: 5n, ttlMs: 9_000 });
+  vi.spyOn(member, 'timeToLive').mockResolvedValue({ type: 'gone' });
+  vi.spyOn(member, 'barrier')
+    .mockRejectedValueOnce(new UnavailableError('timedOut'))
+    .mockImplementationOnce(async () => expire(member, 5n));
+  expect(await explain(5)).toMatchObject({ life: null, end: null });
+  expect(await explain(5)).toMatchObject({ life: null, end: { cause: 1 } });
 });
 
 test('with authentication, omits other clients’ identities and keys that the caller may not read', async () => {
