@@ -21,10 +21,9 @@
  *
  * - *Throttled*, from when an upload has to wait until none does. Many new streams could fill the memory with their
  *   first bytes, so they get a small window.
- * - *Suspended*, from a stall until the client sends something. A paused client would get an open window for one upload
- *   after another, and use them all at once when it resumes. So it gets no reservation.
+ * - *Suspended*, from a stall with waiting uploads until the client sends something. A paused client would get an open
+ *   window for one upload after another, and use them all at once when it resumes. So it gets no reservation.
  *
- * The transport reports to an upload or an account, which passes that on to the budget.
  * Invariants: V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from './collections/linked-queue.ts';
@@ -197,10 +196,11 @@ export class UploadAccount implements Linked<UploadAccount> {
   }
 
   /** Suspends an HTTP/2 account that could otherwise get its next reservation at once. */
-  onStalled(): void {
-    if (this.#http2 === undefined || this.#waiting.size === 0) return;
+  trySuspend(): boolean {
+    if (this.#http2 === undefined || this.#waiting.size === 0) return false;
     this.#isSuspended = true;
     this.#http2.probe();
+    return true;
   }
 
   setThrottled(isThrottled: boolean): void {
@@ -257,8 +257,7 @@ export class UploadBudget {
 
   #revokeReservations(account: UploadAccount): void {
     for (const upload of account.receiving) this.#setState(upload, 'unreserved', 0);
-    account.onStalled();
-    this.#enqueue(account);
+    if (!account.trySuspend()) this.#enqueue(account);
   }
 
   // Called by `Upload` and `UploadAccount`
@@ -325,7 +324,7 @@ export class UploadBudget {
         continue;
       }
       if (this.#reservedBytes + bytes > reservedBytesMax) return;
-      // The account goes to the end of the line.
+      // The account goes to the end of the line, and is dropped there if this was its last waiting upload.
       this.#contenders.remove(account);
       this.#enqueue(account);
       this.#setState(upload, 'reserved', bytes);

@@ -16,7 +16,7 @@ import { InputBuffer } from './input-buffer.ts';
 export interface InputConnection {
   readonly options: { readonly receiveBytesMax: number; readonly onUploadEvicted?: (host: string) => void };
   readonly uploads: UploadAccount;
-  /** Calls `run` after the current chunk has been parsed. */
+  /** Calls `run` after the current chunk has been parsed, because a later frame in it may cancel the RPC. */
   runAfterChunk(request: { run(): void }): void;
 }
 
@@ -107,6 +107,7 @@ export class SingleRequest extends CallInput {
   message(chunk: Uint8Array, from: number, to: number): boolean {
     this.#hasArrived = true;
     this.#request = chunk.subarray(from, to);
+    // The request stays in memory until `run`, so its reservation does too.
     this.stream.upload?.complete();
     this.call.connection.runAfterChunk(this);
     return false;
@@ -177,6 +178,7 @@ export class RequestStream extends CallInput implements Incoming {
   message(chunk: Uint8Array, from: number, to: number): boolean {
     // An earlier request in the same chunk may have ended the RPC.
     if (!this.call.hasEnded) {
+      // The request is delivered at once, and the next one needs its own upload.
       this.stream.upload?.release();
       this.stream.upload = undefined;
       if (this.#sink !== undefined) deliver(this.#sink, chunk, from, to);
@@ -202,7 +204,8 @@ export class RequestStream extends CallInput implements Incoming {
   /** Delivers the input that has waited, until the method pauses again. */
   #catchUp(): void {
     while (this.#waitingBytes !== undefined && !this.#isPaused) {
-      if (this.#waitingBytes.read((chunk, from, to) => this.parse(chunk, from, to))) this.#waitingBytes = undefined;
+      const isDrained = this.#waitingBytes.read((chunk, from, to) => this.parse(chunk, from, to));
+      if (isDrained) this.#waitingBytes = undefined;
     }
     this.#scheduleHalfClose();
   }

@@ -51,7 +51,7 @@ export interface CallConnection extends InputConnection {
   /** Returns whether an RPC may be *redirected*: refused, so that the client retries it on another member. */
   tryRedirect(): boolean;
   /** Adjusts the number of request bytes that wait for admission. The client is slowed if there are many. */
-  addBacklog(bytes: number): void;
+  addQueuedRequestBytes(bytes: number): void;
   encodeStatusMessage(message: string): string;
   /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly isSendBudgetFull: boolean;
@@ -141,12 +141,12 @@ export class Call implements RpcContext, Reply, ResponseTarget, StreamHandler, D
   }
 
   onQueued(bytes: number): void {
-    this.connection.addBacklog(bytes);
+    this.connection.addQueuedRequestBytes(bytes);
     this.#stream.upload?.keepWhileQueued();
   }
 
   onDequeued(bytes: number): void {
-    this.connection.addBacklog(-bytes);
+    this.connection.addQueuedRequestBytes(-bytes);
     this.#stream.upload?.releaseFromQueue();
   }
 

@@ -61,7 +61,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readonly deadlines: Deadlines;
   readonly http2: Connection;
   readonly #host: GrpcHost;
-  #lastRedirectMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
   readonly #output: SocketOutput;
   #name: string | undefined;
@@ -69,6 +68,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: { run(): void }[] = [];
   #isSendRequested = false;
+  /** For `tryRedirect`: its last success, and whether `goAway` was called. */
+  #lastRedirectMs = Number.NEGATIVE_INFINITY;
   #wasAskedToReconnect = false;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   lastReadMs: number;
@@ -161,7 +162,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#readyCalls.push(call);
   }
 
-  /** RPCs run only after the frames that arrived with them are parsed, because those may cancel them. */
   #runReadyCalls(): void {
     const calls = this.#readyCalls;
     this.#readyCalls = [];
@@ -181,7 +181,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.accepted.setTimeout(Number.POSITIVE_INFINITY);
   }
 
-  addBacklog(bytes: number): void {
+  addQueuedRequestBytes(bytes: number): void {
     this.http2.streams.receiveWindows.addBacklog(bytes);
   }
 
@@ -202,7 +202,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
-  /** A refusal is harmless: the budget refuses only after `#countBufferedBytes`, which includes these bytes. */
+  /** The bytes count even if this is refused: the budget first calls `#countBufferedBytes`, which includes them. */
   #chargeMemoryInUse(bytes: number): void {
     if (bytes > 0) this.accepted.tryReserve(bytes);
   }
@@ -278,9 +278,10 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   tryRedirect(): boolean {
     // The library retries after an ordinary error too, and can then report its cause.
     if (this.#isLibrary) return false;
-    // The retry will use another connection.
+    // After a GOAWAY, no retry arrives on this connection.
     if (this.#wasAskedToReconnect) return true;
-    if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
+    const isRetry = this.lastReadMs - this.#lastRedirectMs < retryMsMax;
+    if (isRetry) return false;
     this.#lastRedirectMs = this.lastReadMs;
     return true;
   }

@@ -123,12 +123,14 @@ export class Acceptor {
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     if (hello.purpose === 'inquiry') return this.#serveInquiry(channel, socket);
 
-    // 2. Identify it.
-    const rejection = this.#identify(socket, hello);
+    // 2. Identify it. A newcomer rejects every hello, but may find its cluster at the dialer's URL.
+    if (hasUrlOverTls(socket, hello)) this.#options.onDialed?.(hello.url);
+    const mismatch = checkDialer(hello, this.#context.local);
+    if (mismatch !== undefined) return this.#rejectHello(channel, socket, hello, mismatch);
+    const rejection = this.#checkCertificate(socket, hello) ?? this.#checkBootQuery(hello);
     if (rejection !== undefined) return this.#responder.reject(channel, hello, rejection);
 
-    // 3. Prove this member's secret, without which the dialer does not reveal its own. The dialer needs this response
-    // to confirm our boot. If it were sent only to confirmed boots, two new boots would wait for each other forever.
+    // 3. Prove this member's secret, without which the dialer does not reveal its own.
     this.#responder.sendHello(channel, hello);
     // A boot query changes nothing, and usually comes from a member without data, which has no secret yet.
     if (hello.purpose === bootQuery) return this.#serveBootQuery(channel, hello.member);
@@ -159,21 +161,12 @@ export class Acceptor {
     return undefined;
   }
 
-  /**
-   * Checks who the dialer says it is. A dialer over TLS has a certificate of this cluster, so its URL is worth dialing
-   * even if its hello is rejected.
-   */
-  #identify(socket: Socket, hello: Hello): Rejection | undefined {
-    const mayDialBack = socket instanceof TLSSocket && isPeerUrl(hello.url);
-    // If this process is a newcomer, it may find its cluster at that URL.
-    if (mayDialBack) this.#options.onDialed?.(hello.url);
-    const rejection = checkDialer(hello, this.#context.local);
-    if (rejection === undefined) return this.#checkCertificate(socket, hello) ?? this.#checkBootQuery(hello);
-    // It may be the restarted member, and is told to try again, unless it turns out to be a clone.
-    if (isDuplicateProcess(rejection)) return this.raft.onSecondProcess(hello) ?? rejection;
+  #rejectHello(channel: Channel, socket: Socket, hello: Hello, rejection: Rejection): void {
     // The dialer expects another member at our address, so this member may have been replaced, and can ask it.
-    if (rejection.reason === 'wrongTarget' && mayDialBack) this.#owner.onHandshakeFailed(hello);
-    return rejection;
+    if (rejection.reason === 'wrongTarget' && hasUrlOverTls(socket, hello)) this.#owner.onHandshakeFailed(hello);
+    // A second process of a connected member may be its restart, and is told to try again unless it is a clone.
+    const cloneRejection = isDuplicateProcess(rejection) ? this.raft.onSecondProcess(hello) : undefined;
+    this.#responder.reject(channel, hello, cloneRejection ?? rejection);
   }
 
   /** Clients may have certificates from the same CA, so this one must also name a host of the member's peer URLs. */
@@ -198,10 +191,11 @@ export class Acceptor {
 
   /**
    * A dialer that rejects our hello closes the connection without a reason. This member can then learn the reason, such
-   * as its own removal, only by dialing back.
+   * as its own removal, only by dialing back. `Peers` decides whether it could trust the answer.
    */
   #onClosedDuringAuthentication(channel: Channel, hello: Hello, authFailure: Rejection | undefined): void {
     if (isPeerUrl(hello.url)) this.#owner.onHandshakeFailed(hello);
+    // No rejection arrives on a closed channel, but `reject` also logs it.
     if (authFailure === undefined) channel.destroy('stopped');
     else this.#responder.reject(channel, hello, authFailure);
   }
@@ -256,6 +250,11 @@ export class Acceptor {
     if (report === undefined) channel.destroy('no report');
     else this.#responder.respond(channel, 'inquiryReport', (writer) => writeReport(writer, report));
   }
+}
+
+/** A dialer over TLS has a certificate of this cluster, so its URL is worth dialing even if its hello is rejected. */
+function hasUrlOverTls(socket: Socket, hello: Hello): boolean {
+  return socket instanceof TLSSocket && isPeerUrl(hello.url);
 }
 
 /**

@@ -45,9 +45,8 @@ export interface PeerContext extends DialOptions {
 
 /**
  * A rejection at one of a member's URLs. Some, such as "you were removed", stop this member, so an impostor must not be
- * able to send them. They count only if `isTrusted`: they carry a proof of the dialed member's secret, or this member
- * needs none (`trustsUnprovenRejection`). A rejection after the handshake is never trusted, but the next handshake
- * repeats it if its cause persists.
+ * able to send them. They count only if `isTrusted` (see `rejectedByPeer`). A rejection after the handshake is never
+ * trusted, but the next handshake repeats it if its cause persists.
  */
 export interface DialRejection {
   readonly url: string;
@@ -83,14 +82,6 @@ export async function dial(
   signal: AbortSignal,
   events: DialEvents = {},
 ): Promise<DialResult> {
-  const results = await dialUrls(peer.urls);
-  if (!results.some(isSignOfMember)) {
-    results.push(...(await dialUrls(context.claimedUrls(peer.member).filter((url) => peer.isAlternative(url)))));
-  }
-  // A rejection at any URL says more than a failure to connect at the last.
-  const last = results.at(-1) ?? { type: 'failed', reason: 'stopped' };
-  return last.type === 'failed' ? (results.findLast(({ type }) => type === 'rejected') ?? last) : last;
-
   /** Returns the result of each attempt, up to the first that succeeds. */
   async function dialUrls(urls: readonly string[]): Promise<DialResult[]> {
     const attempts: DialResult[] = [];
@@ -108,6 +99,15 @@ export async function dial(
     }
     return attempts;
   }
+
+  const results = await dialUrls(peer.urls);
+  if (!results.some(isSignOfMember)) {
+    results.push(...(await dialUrls(context.claimedUrls(peer.member).filter((url) => peer.isAlternative(url)))));
+  }
+  const last = results.at(-1) ?? { type: 'failed', reason: 'stopped' };
+  if (last.type !== 'failed') return last;
+  // A rejection at any URL says more than a failure to connect at the last.
+  return results.findLast(({ type }) => type === 'rejected') ?? last;
 }
 
 /**
@@ -168,39 +168,41 @@ async function completeHandshake(
   localHello: Hello,
 ): Promise<DialResult> {
   const secrets = context.secrets();
-  const rejected = (rejectedSide: DialRejection['rejectedSide'], rejection: Rejection): DialResult => {
+  const rejectedByPeer = (rejection: Rejection): DialResult => {
     // With a cluster file, only members have certificates that pass the TLS handshake.
     const hasCertificate = context.local.hasClusterFile === true && url.startsWith('https:');
-    const isTrusted = rejectedSide === 'us' && (hasCertificate || isAuthenticRejection(localHello, rejection, secrets));
-    return { type: 'rejected', rejectedSide, isTrusted, url, rejection };
+    const isTrusted = hasCertificate || isAuthenticRejection(localHello, rejection, secrets);
+    return { type: 'rejected', rejectedSide: 'us', isTrusted, url, rejection };
+  };
+  const rejectedByUs = (rejection: Rejection): DialResult => {
+    return { type: 'rejected', rejectedSide: 'them', isTrusted: false, url, rejection };
   };
   const frame = await channel.read();
   if (frame === undefined) return { type: 'failed', reason: channel.closeReason ?? 'closed' };
   if (frame.type === 'refusal') {
-    const rejection = readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason');
-    return rejected('us', rejection);
+    return rejectedByPeer(readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason'));
   }
-  if (frame.type !== 'hello') return rejected('them', newRejection('notAPeer', 'no hello came back'));
+  if (frame.type !== 'hello') return rejectedByUs(newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);
-  if ('reason' in remoteHello) return rejected('them', remoteHello);
+  if ('reason' in remoteHello) return rejectedByUs(remoteHello);
   const invalid = checkAcceptor(remoteHello, localHello, context.local);
-  if (invalid !== undefined) return rejected('them', invalid);
+  if (invalid !== undefined) return rejectedByUs(invalid);
   if (localHello.purpose !== 'ask') {
     assert(secrets !== undefined, 'S9: only a boot query may be sent without a secret');
     const authFailure = checkProof(localHello, remoteHello, secrets);
-    if (authFailure !== undefined) return rejected('them', authFailure);
+    if (authFailure !== undefined) return rejectedByUs(authFailure);
     await events.onAuthenticated?.();
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
     const recordFailure = await recordBoot(context, remoteHello);
-    if (recordFailure !== undefined) return rejected('them', recordFailure);
+    if (recordFailure !== undefined) return rejectedByUs(recordFailure);
   }
   if (channel.closeReason !== undefined) return { type: 'failed', reason: channel.closeReason };
   return { type: 'open', channel, url, remoteHello };
 }
 
 /**
- * Whether a rejection is trusted without a proof of its sender's secret. With a cluster file, the TLS
- * certificate suffices. And a member that knows only its own secret trusts any responder (`isAuthenticRejection`).
+ * Whether `rejectedByPeer` can trust a rejection that has no proof: by its TLS certificate, or because this member
+ * knows only its own secret, and so could verify no proof.
  */
 export function trustsUnprovenRejection({ local, secrets }: PeerContext): boolean {
   return local.hasClusterFile === true || secrets()?.known.size === 1;

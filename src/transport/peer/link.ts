@@ -70,7 +70,7 @@ export class Link {
   /** Undefined while the link is down. Only `#serve` changes it. */
   #connection: Connection | undefined;
   #isFlushPending = false;
-  /** Step 2 of a move. */
+  /** Step 2 of a move: from `#finishSending` until the successor has opened or failed. */
   #isHoldingBack = false;
   #refillsInIteration = 0;
   #failures = 0;
@@ -212,29 +212,29 @@ export class Link {
 
   /** Sends on `first` and then on its successors, until one closes without a successor. */
   async #serve(first: Connection): Promise<void> {
-    let next: Connection | undefined = first;
+    let current: Connection | undefined = first;
     this.#connectedAtMs = performance.now();
-    while (next !== undefined && !this.#stop.signal.aborted) {
-      const channel: Channel = next.channel;
-      this.#connection = next;
-      const mustMove = this.#startSending(next);
-      const successor = this.#dialSuccessor(channel, mustMove);
-      next = await Promise.race([successor, channel.closed.then(() => undefined)]);
+    while (current !== undefined && !this.#stop.signal.aborted) {
+      const channel: Channel = current.channel;
+      const peerRequestsMove = Promise.withResolvers<void>();
+      this.#connection = current;
+      this.#startSending(current, peerRequestsMove.resolve);
+      const move = this.#dialSuccessor(channel, Promise.race([channel.distrusted, peerRequestsMove.promise]));
+      let successor = await Promise.race([move, channel.closed.then(() => undefined)]);
       this.#connection = undefined;
       this.#earlierBytes += channel.sentBytes;
-      if (next === undefined) {
+      if (successor === undefined) {
+        // The connection has closed first, but a move that is under way may still succeed.
         this.#onDown();
-        // A move that is under way may still succeed.
-        next = await successor;
+        successor = await move;
         this.#connectedAtMs = performance.now();
       }
+      current = successor;
     }
-    next?.channel.destroy('stopped');
+    current?.channel.destroy('stopped');
   }
 
-  /** Returns a promise that resolves when either side stops trusting the other's certificate. */
-  #startSending({ channel, url, remoteHello }: Connection): Promise<void> {
-    const redial = Promise.withResolvers<void>();
+  #startSending({ channel, url, remoteHello }: Connection, onMoveRequested: () => void): void {
     this.#isHoldingBack = false;
     this.#connectionCount++;
     this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
@@ -242,14 +242,13 @@ export class Link {
     channel.onDrain = () => this.#onDrain();
     // On this connection the acceptor sends only pings, a request to move, or a final rejection.
     channel.consume((frame) => {
-      if (frame.type === 'redial') return redial.resolve();
+      if (frame.type === 'redial') return onMoveRequested();
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
       if (rejection !== undefined) this.#events.onRejected({ url, rejectedSide: 'us', isTrusted: false, rejection });
       channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#events.onOpen();
     this.#flush();
-    return Promise.race([channel.distrusted, redial.promise]);
   }
 
   #onDown(): void {
@@ -280,7 +279,7 @@ export class Link {
     return undefined;
   }
 
-  /** The acceptor discards what it has not read from `old` when the handshake ends, so that waits for this promise. */
+  /** The acceptor discards the unread bytes of `old` when the handshake ends, so the handshake awaits the result. */
   #finishSending(old: Channel): Promise<void> {
     if (old.closeReason === undefined) old.send(this.#outbox.take(Number.POSITIVE_INFINITY));
     this.#isHoldingBack = true;

@@ -183,7 +183,6 @@ export class Peers implements PeersPort {
     return typeof address === 'object' && address !== null ? address.port : port;
   }
 
-  /** Listens on a Unix socket. */
   async listenPath(path: string): Promise<void> {
     await this.#acceptor.listen({ path });
   }
@@ -208,7 +207,7 @@ export class Peers implements PeersPort {
     return this.#links.get(member)?.remoteHello !== undefined;
   }
 
-  /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
+  /** Starts sending and receiving messages. The arguments (see `handshake/validate.ts`) must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
     assert(boot > 0 && !this.#hasStarted(), 'S6: a member must start once, with a boot above 0');
     Object.assign(this.#context.local, { boot, token, earlierTokens });
@@ -237,19 +236,18 @@ export class Peers implements PeersPort {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }
 
-  /** Applies a new member list. */
+  /** Applies a new member list from the node. */
   configure(members: readonly MemberDescriptor[], membershipVersion: number): void {
     this.#peers.setListed(this.#options.getAddresses(members, membershipVersion), membershipVersion);
     this.#updateLinks();
   }
 
-  /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
+  /** Sets the peers' addresses without a new member list. Throws on a URL that cannot be dialed. */
   setPeers(peers: readonly PeerAddress[]): void {
     this.#peers.setListed(peers);
     this.#updateLinks();
   }
 
-  /** Makes the links match the peers. */
   #updateLinks(): void {
     for (const [member, link] of this.#links) {
       const endpoints = this.#peers.endpoints.get(member);
@@ -286,7 +284,7 @@ export class Peers implements PeersPort {
     });
   }
 
-  /** Opens the link to a member that has just connected, without a backoff. That confirms its boot. */
+  /** Dials a member that has just connected, even an unlisted one (see `PeerList`). That confirms its boot. */
   #dialLinkNow({ member, url, membershipVersion }: Hello): void {
     if (this.#peers.tryAddUnlisted({ member, url, membershipVersion })) this.#updateLinks();
     this.#links.get(member)?.retryNow();

@@ -4,7 +4,8 @@
  *
  * A clone of a member has the member's secret, and so authenticates too. If the member is connected, `CloneDetector`
  * recognizes the clone. Otherwise only its address differs. So a boot must first be *confirmed*: this member dials the
- * member's URL, and reaches that same boot. Until then it has no effect on Raft, and is not recorded.
+ * member's URL, and reaches that same boot. Until then it has no effect on Raft, and is not recorded. The
+ * `Acceptor` does answer its hello, or two new boots would each wait for the other's confirmation.
  * Invariants: S6 (wrong data directories are rejected).
  */
 import type { PeerMessage } from '../../core/node/peer-message.ts';

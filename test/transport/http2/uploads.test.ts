@@ -47,7 +47,7 @@ class Link {
       },
       uploads,
       tryReserveResponse: () => true,
-      addBacklog: (bytes: number) => streams.receiveWindows.addBacklog(bytes),
+      addQueuedRequestBytes: (bytes: number) => streams.receiveWindows.addBacklog(bytes),
       encodeStatusMessage: (message: string) => message,
       runAfterChunk: (request: { run(): void }) => this.#ready.push(request),
     } as unknown as CallConnection;

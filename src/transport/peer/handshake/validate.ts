@@ -29,9 +29,7 @@ export interface HandshakeContext {
   readonly self: MemberId;
   /** How often this member has started. It is 0 while it has no data and only exchanges boot queries (`ask`). */
   readonly boot: number;
-  /** The random token of this boot. */
   readonly token: bigint;
-  /** The tokens of previous boots. */
   readonly earlierTokens?: Hello['earlierTokens'];
   /** Highest data format in our data directory; it can rise at runtime. */
   readonly dataFormat: number;
@@ -42,7 +40,7 @@ export interface HandshakeContext {
   readonly formerClusters?: (() => readonly bigint[]) | undefined;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
-  /** Compares a boot with the newest one seen. */
+  /** Compares a boot with the newest one seen. The same number with another token is `older`. */
   compareBoot(member: MemberId, boot: number, token: bigint): BootVerdict;
   /** The member's boot if it is connected and responsive. */
   connectedBoot(member: MemberId): ConnectedBoot | undefined;
@@ -86,6 +84,7 @@ export function checkAcceptor(hello: Hello, localHello: Hello, local: HandshakeC
     return newRejection('wrongTarget', `dialed member ${hex(localHello.target)} but ${hex(hello.member)} answered`);
   }
   if (hello.purpose !== localHello.purpose) return newRejection('malformed', 'the answer is for another purpose');
+  // A member answers boot queries even before it has a boot, and the dialer records nothing.
   return localHello.purpose === 'ask' ? undefined : checkBoot(hello, local);
 }
 
@@ -101,16 +100,19 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
     return newRejection('clusterMismatch', `cluster id mismatch: ${theirs}, ${ours}; ${remedy}`);
   }
   if (hello.member === local.self) return newRejection('selfDial', `member ${hex(local.self)} talks to itself`);
-  if (hello.target !== local.self) {
-    // The sender expected another member here. If it was removed long ago, all members that it knows may have been
-    // replaced, and it would never learn of its removal. So it is told that instead. This needs a cluster file, whose
-    // certificates authenticate us. Without one, the sender expects a proof of the other member's secret.
-    const unlisted = local.hasClusterFile === true ? checkMember(hello, local) : undefined;
-    if (unlisted?.reason === 'removed') return unlisted;
-    const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
-    return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}: ${cause}`);
-  }
+  if (hello.target !== local.self) return rejectWrongTarget(hello, local);
   return checkMember(hello, local) ?? checkFormat(hello, local);
+}
+
+/**
+ * The sender expected another member here. A sender that was removed long ago may know only members that have been
+ * replaced, so it is told of its removal instead. It would believe that only from a cluster file's certificate.
+ */
+function rejectWrongTarget(hello: Hello, local: HandshakeContext): Rejection {
+  const unlisted = local.hasClusterFile === true ? checkMember(hello, local) : undefined;
+  if (unlisted?.reason === 'removed') return unlisted;
+  const cause = 'a peer URL is wrong, or the two directories come from different restores or conversions';
+  return newRejection('wrongTarget', `looking for member ${hex(hello.target)}, this is ${hex(local.self)}: ${cause}`);
 }
 
 /**
@@ -152,15 +154,17 @@ export const replaceMemberAdvice = 'or remove this member and add a new one (doc
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;
   const highestBoot = local.highestBoot(member);
-  // `earlierTokens` begins with the token of `boot - 1`. If `boot` is not above the recorded one, this finds nothing.
-  const ancestorToken = hello.earlierTokens?.[boot - highestBoot - 1];
-  // `compareBoot` also returns `older` for the recorded number with another token.
-  const hasForked = ancestorToken !== undefined && local.compareBoot(member, highestBoot, ancestorToken) === 'older';
+  const hasForked = boot > highestBoot && hasOtherAncestor(hello, highestBoot, local);
   if (boot > 0 && !hasForked && local.compareBoot(member, boot, token) !== 'older') {
-    // The directory is the right one.
     return checkDuplicateProcess(hello, local);
   }
   return rejectDirectory(hello, highestBoot, hasForked, local.reachedUrl?.(member));
+}
+
+/** Whether the hello's token for the recorded boot is not the recorded one. `earlierTokens` begins at `boot - 1`. */
+function hasOtherAncestor(hello: Hello, highestBoot: number, local: HandshakeContext): boolean {
+  const token = hello.earlierTokens?.[hello.boot - 1 - highestBoot];
+  return token !== undefined && local.compareBoot(hello.member, highestBoot, token) === 'older';
 }
 
 /**
