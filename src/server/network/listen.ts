@@ -42,7 +42,7 @@ export async function listenAt(
     const ipv6Port = await ignoreMissingAddress(listener.listen('::1', port));
     return [formatAddress('127.0.0.1', port), ...(ipv6Port === undefined ? [] : [formatAddress('::1', port)])];
   } catch (error) {
-    throw listenError(flag, url.text, error);
+    throw listenError(flag, url, error);
   }
 }
 
@@ -146,13 +146,14 @@ function formatAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-function listenError(flag: string, url: string, error: unknown): StartupError {
+function listenError(flag: string, { text: url, path }: ListenUrl, error: unknown): StartupError {
   const code = errorCode(error);
   if (code === 'EADDRINUSE') {
     return new StartupError(`--${flag}: ${url} is in use by another process; stop it or choose another port`);
   }
   if (code === 'EACCES') {
-    return new StartupError(`--${flag}: no permission to listen on ${url}; choose a port above 1023`);
+    const choice = path === undefined ? 'a port above 1023' : 'a directory that this user can write to';
+    return new StartupError(`--${flag}: no permission to listen on ${url}; choose ${choice}`);
   }
   if (code === 'EADDRNOTAVAIL') {
     return new StartupError(`--${flag}: ${url} is not an address of this machine; choose a local address`);

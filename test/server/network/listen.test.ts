@@ -48,6 +48,15 @@ test('a missing ::1 is skipped, but a port in use on either address is an error'
   );
 });
 
+test('without permission, the advice names the port or the directory of the socket', async () => {
+  const deny = () => Promise.reject(Object.assign(new Error('permission denied'), { code: 'EACCES' }));
+  const denied = { listen: deny, listenPath: deny };
+  const path = join(tempDir('listen-'), 'client:1');
+  const socket = { host: '', port: 0, path, secure: false, text: `unix://${path}` };
+  await expect(listenAt('listen-client-urls', localhost(80), denied)).rejects.toThrow('choose a port above 1023');
+  await expect(listenAt('listen-client-urls', socket, denied)).rejects.toThrow('a directory that this user can write');
+});
+
 test('a stale socket file is replaced, but a live socket or a regular file is not', {
   tags: ['posix'],
 }, async () => {
