@@ -18,7 +18,7 @@ const pollMs = 5;
 const catchUpMsMax = 10_000;
 
 /** Calls `takeSnapshot` once, while the state is aligned. The last batch may still be in flight. */
-export async function whenAligned(
+export async function atBatchBoundary(
   machine: StateMachine,
   generation: Generation,
   batches: WriteGate,

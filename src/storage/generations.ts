@@ -13,7 +13,7 @@ import type { SnapshotHeader } from '../core/raft/message.ts';
 import type { StateSnapshot } from '../core/state/snapshot.ts';
 import type { StateMachine } from '../core/state/state-machine.ts';
 import type { Scheduler } from '../platform/scheduler.ts';
-import { whenAligned } from './aligned-snapshot.ts';
+import { atBatchBoundary } from './aligned-snapshot.ts';
 import type { DiskBackend } from './backend/backend.ts';
 import type { BackendQuarantine } from './backend/quarantine.ts';
 import type { Damage } from './damage.ts';
@@ -56,7 +56,7 @@ export class Generations {
   /** All writes pass these gates, which only a repair closes. */
   readonly logWrites = new WriteGate();
   readonly backendWrites = new WriteGate();
-  /** The cluster ID that the next install writes to IDENTITY. */
+  /** The cluster ID in the next generation's IDENTITY. */
   nextClusterId: bigint;
   readonly #options: GenerationsOptions;
   readonly #identityWriter: IdentityWriter;
@@ -66,7 +66,7 @@ export class Generations {
   #isInstalling = false;
   /** Resolves when the generations replaced by repairs have been removed. Never rejects. */
   #removals: Promise<unknown> = Promise.resolve();
-  #waitsForReaders = true;
+  #isClosing = false;
 
   constructor(options: GenerationsOptions, identityWriter: IdentityWriter, damage: Damage, files: GenerationFiles) {
     this.#options = options;
@@ -82,7 +82,7 @@ export class Generations {
     return this.#current;
   }
 
-  /** Only the generation of the start has one. */
+  /** Only the generation that was opened at boot has one. */
   get quarantine(): BackendQuarantine | undefined {
     return this.#quarantine;
   }
@@ -95,7 +95,7 @@ export class Generations {
     assert(!this.#isInstalling, 'R11: nothing must be written during an install');
   }
 
-  /** See `MemberStorage.install`. Calls `onSwitched` with the new member list once the new generation is current. */
+  /** See `MemberStorage.install`. Calls `onSwitched` once the new generation is current. A rejection is fatal. */
   async install(
     header: SnapshotHeader,
     log: WriteGroup,
@@ -108,9 +108,10 @@ export class Generations {
     const staged = this.stage.takeStaged(header);
     await this.#identityWriter.settled();
     // 1. Make the new generation durable, including its directory entries.
-    const identity = withFormatFor(this.#nextIdentity(), staged, log.entries);
+    const nextIdentity = this.#nextIdentity();
+    const identity = withFormatFor(nextIdentity, staged, log.entries);
     const base = { index: header.meta.index, term: header.meta.term };
-    const wal = await createWal(this.#options, this.#nextIdentity(), base, log);
+    const wal = await createWal(this.#options, nextIdentity, base, log);
     await syncDirectories(this.#options, identity);
     // 2. Commit.
     await this.#identityWriter.commit(identity);
@@ -135,8 +136,8 @@ export class Generations {
     const repairStage = this.#newStage();
     let wal: FsWal | undefined;
     try {
-      // 1. Pause the backend's writes, and take a snapshot that the next batch can continue.
-      const snapshot = await whenAligned(machine, old, this.backendWrites, throwIfCancelled, () => {
+      // 1. Pause the backend's writes, and take a snapshot exactly where the last batch ends.
+      const snapshot = await atBatchBoundary(machine, old, this.backendWrites, throwIfCancelled, () => {
         this.backendWrites.close();
         return machine.snapshot();
       });
@@ -170,6 +171,7 @@ export class Generations {
     } finally {
       this.logWrites.open();
       this.backendWrites.open();
+      // This removes nothing once `#commitRepair` may have committed.
       await repairStage.discard();
     }
   }
@@ -182,7 +184,7 @@ export class Generations {
     let mayBeCommitted = false;
     const beforeRename = (): void => {
       mayBeCommitted = true;
-      stage.keep();
+      stage.takeForRepair();
     };
     for (;;) {
       try {
@@ -197,12 +199,12 @@ export class Generations {
 
   /** Lets backups and snapshots that are reading the backend finish. */
   async #waitForReaders(backend: DiskBackend): Promise<void> {
-    while (backend.hasReaders && this.#waitsForReaders) await sleep(readersPollMs);
+    while (backend.hasReaders && !this.#isClosing) await sleep(readersPollMs);
   }
 
   /** Removes the generations that repairs have replaced, without waiting for their readers any longer. */
   async finishRemovals(): Promise<void> {
-    this.#waitsForReaders = false;
+    this.#isClosing = true;
     await this.#removals;
   }
 
@@ -237,9 +239,9 @@ export class Generations {
       assertOwned,
       onDamage: (description) => this.#damage.reportGeneration(generation, description),
       onFileError: (error) => {
-        // A repair closes `logWrites` and waits for the write in flight. Retrying would block the repair, so the write
-        // fails instead, and is repeated in the new WAL.
-        if (generation !== this.#current || this.logWrites.isClosed) return 'fail';
+        // The write is retried until a repair waits for it to end. Then it fails, and is repeated in the new WAL.
+        const isRepairWaiting = this.logWrites.isClosed;
+        if (generation !== this.#current || isRepairWaiting) return 'fail';
         return this.#damage.recordFailedWrite(error) === 'awaitRepair' ? 'retry' : 'fail';
       },
     });

@@ -16,9 +16,9 @@
 import type { Entry, HardState } from '../../core/raft/entry.ts';
 import { ReplayedEntries } from './wal-entries.ts';
 import { decodeEntries, decodeGroupHeader, type GroupHeader } from './wal-group.ts';
-import { type LastWrite, lacksFillersOnly } from './wal-repair.ts';
+import type { LastWrite } from './wal-repair.ts';
 import { scanTrailingData, type Vote } from './wal-scan.ts';
-import { damageAt, SECTOR_BYTES, segmentKey, segmentName, type WalDamage } from './wal-segment.ts';
+import { damageAt, roundUpToPage, SECTOR_BYTES, segmentKey, segmentName, type WalDamage } from './wal-segment.ts';
 import type { SegmentInfo } from './wal-tail.ts';
 
 /** The end of the log, in the last segment that is in use. */
@@ -143,4 +143,9 @@ export class GroupChain {
     if (dirtyEnd > position) torn = lacksFillersOnly(lastWrite, segment, position) ? 'fillers' : 'group';
     return { type: 'end', segment, header: file.subarray(0, SECTOR_BYTES), position, lastWrite, torn, dirtyEnd, vote };
   }
+}
+
+/** Whether a log that ends at `position` has the last write's group, but lacks some of the padding after it. */
+function lacksFillersOnly({ group }: LastWrite, segment: number, position: number): boolean {
+  return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
 }

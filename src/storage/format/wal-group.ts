@@ -3,8 +3,9 @@
  * changed vote.
  * Invariants: R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
  *
- * One write to a segment file (`wal-segment.ts`) has one such group, and is padded to the end of a 4 KiB page. Each
- * part begins at a 512-byte sector. With 700 bytes of header and records, and a changed vote, the page looks like this:
+ * One write to a segment file (`wal-segment.ts`) has one such group. A power failure can destroy a whole 4 KiB page, so
+ * the write is padded to the end of its page, which no later write then shares. Each part begins at a 512-byte sector.
+ * With 700 bytes of header and records, and a changed vote, the page looks like this:
  *
  *     sector   0        1        2           3      4     5      6     7
  *              header, records | vote copy | filler     | filler     | filler
@@ -78,7 +79,7 @@ const FLAG_EXTRA_SECTOR = 2;
 const FLAG_FILLED = 4;
 /** The bits above the flags hold a filler's distance in sectors from the start of its write, and otherwise 0. */
 const FILLER_DISTANCE_SHIFT = 8;
-/** The most that a group without records can take: the header's sector and the extra one. */
+/** A filler takes the extra sector if it fits, which halves the number of headers and CRCs in the padding. */
 const FILLER_BYTES_MAX = 2 * SECTOR_BYTES;
 /** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
 const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
@@ -176,27 +177,29 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   }
   writeHeaderChecksums(bytes, view, 0, chain, fields.key);
   if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
-  const base = entries.at(-1) ?? fields.base;
-  const fillerFields = { ...fields, number: fields.number + 1, chainBefore: chain, base };
+  const nextNumber = fields.number + 1;
+  if (!fields.filled) return { bytes, chainAfter: chain, nextNumber };
+  const fillerFields = { ...fields, number: nextNumber, chainBefore: chain, base: entries.at(-1) ?? fields.base };
   return encodeFillers(bytes, sizeBytes, fillerFields, fields.offset);
 }
 
 /**
- * Pads a write with fillers. `bytes` is the whole write, which will begin at `writeOffset` in the segment. Its part
- * from `firstStart` on must be zeros. `fields` describes the first filler, but its offset and flags are ignored.
+ * Pads a write with fillers. `bytes` is the whole write, which will begin at `writeOffset` in the segment, and is zero
+ * from `paddingStart` on. All fillers have the segment, base and hard state of `fields`, and the first also its number
+ * and chain.
  */
 export function encodeFillers(
   bytes: Buffer,
-  firstStart: number,
+  paddingStart: number,
   fields: GroupFields,
   writeOffset: number,
 ): EncodedWrite {
   const view = toDataView(bytes);
   let { number, chainBefore: chain } = fields;
-  for (let start = firstStart; start < bytes.length; start += FILLER_BYTES_MAX) {
+  for (let start = paddingStart; start < bytes.length; start += FILLER_BYTES_MAX) {
     // 1. Write the fields that all fillers share. They are encoded once, and then copied from the previous filler.
     const previous = start - FILLER_BYTES_MAX;
-    if (start === firstStart) encodeHeader(view, start, fields);
+    if (start === paddingStart) encodeHeader(view, start, fields);
     else bytes.copyWithin(start, previous, previous + groupHeader.size);
     // 2. Overwrite those that differ: the flags, the number, the offset and the checksums.
     const extraSector = bytes.length - start > SECTOR_BYTES ? FLAG_EXTRA_SECTOR : 0;
@@ -256,8 +259,8 @@ export function decodeGroupHeader(file: Uint8Array, start: number, key: number):
   }
   const recordBytes = bytes.readUInt32LE(start + groupHeader.recordBytes);
   const flags = bytes.readUInt32LE(start + groupHeader.flags);
-  const voteCopy = (flags & FLAG_EXTRA_SECTOR) !== 0;
-  const sizeBytes = roundUpToSector(groupHeader.size + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
+  const hasExtraSector = (flags & FLAG_EXTRA_SECTOR) !== 0;
+  const sizeBytes = roundUpToSector(groupHeader.size + recordBytes) + (hasExtraSector ? SECTOR_BYTES : 0);
   if (start + sizeBytes > bytes.length) return undefined;
   const offset = bytes.readUInt32LE(start + groupHeader.offset);
   return {
@@ -278,7 +281,7 @@ export function decodeGroupHeader(file: Uint8Array, start: number, key: number):
       commit: readUint53(bytes, start + groupHeader.commit),
     },
     seal: (flags & FLAG_SEAL) !== 0,
-    voteCopy,
+    voteCopy: hasExtraSector,
     filled: (flags & FLAG_FILLED) !== 0,
     chainAfter: bytes.readUInt32LE(start + groupHeader.chainAfter),
     entryCount: bytes.readUInt32LE(start + groupHeader.entryCount),

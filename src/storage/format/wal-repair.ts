@@ -20,7 +20,6 @@ import {
   PAGE_BYTES,
   pageStart,
   readUint53,
-  roundUpToPage,
   SECTOR_BYTES,
   segmentName,
   type WalDamage,
@@ -75,29 +74,35 @@ export function planRepairs(replayed: TailState, end: ReplayedEnd): RepairPlan {
   const stored = replayed.hardState;
   const hardState = vote === undefined ? stored : { ...vote, commit: stored.commit };
   const tail = new WalTail(replayed);
-  const { segment } = tail;
-  const lastWrite = planRewrite(end.lastWrite);
-  const steps: WalStep[] = [lastWrite];
-  const pageOffset = tail.position % PAGE_BYTES;
-  if (tail.position === SECTOR_BYTES) steps.push({ type: 'write', segment, offset: 0, bytes: end.header });
-  else if (pageOffset > 0) steps.push(...tail.planRestOfPage(lastWrite.bytes.subarray(-pageOffset)));
-  if (hardState.term !== stored.term || hardState.vote !== stored.vote) {
-    steps.push(...tail.plan({ hardState, entries: [] }));
-  }
-  const writes = steps.filter((step) => step.type === 'write');
-  const repairs: RepairStep[] = [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
+  const segmentBefore = tail.segment;
+  const rewrite = planRewrite(end.lastWrite);
+  // Each step that `tail` plans advances it, possibly into the next segment.
+  const steps = [rewrite, ...planLastPage(tail, rewrite, end.header)];
+  const hasNewVote = hardState.term !== stored.term || hardState.vote !== stored.vote;
+  if (hasNewVote) steps.push(...tail.plan({ hardState, entries: [] }));
+  const repairs: RepairStep[] = withJournal(steps);
   // Zero the remains of a torn write, unless the segment was just sealed. Their pages hold no valid data, so they need
   // no journal.
-  if (tail.segment === segment && dirtyEnd > tail.position) {
+  if (tail.segment === segmentBefore && dirtyEnd > tail.position) {
     const bytes = Buffer.alloc(dirtyEnd - tail.position);
-    repairs.push({ type: 'write', segment, offset: tail.position, bytes });
+    repairs.push({ type: 'write', segment: segmentBefore, offset: tail.position, bytes });
   }
   return { repairs: [...repairs, removeJournal], tail, hardState };
 }
 
-/** Whether a log that ends at `position` has the last write's group, but lacks some of the padding after it. */
-export function lacksFillersOnly({ group }: LastWrite, segment: number, position: number): boolean {
-  return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
+/** Completes the page in which the log ends. If that page has a group, `rewrite` ends with its contents. */
+function planLastPage(tail: WalTail, rewrite: WriteStep, header: Buffer): WalStep[] {
+  // A torn first write may have destroyed the segment's header, which `restoreHeader` recomputes only in memory.
+  const hasOnlyHeader = tail.position === SECTOR_BYTES;
+  if (hasOnlyHeader) return [{ type: 'write', segment: tail.segment, offset: 0, bytes: header }];
+  const usedBytes = tail.position % PAGE_BYTES;
+  return usedBytes > 0 ? tail.planRestOfPage(rewrite.bytes.subarray(-usedBytes)) : [];
+}
+
+/** Puts a journal before the writes. New segments come first, because its writes need their files when replayed. */
+function withJournal(steps: readonly WalStep[]): WalStep[] {
+  const writes = steps.filter((step) => step.type === 'write');
+  return [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
 }
 
 /** Decodes a journal's repairs, to apply before replay. An incomplete journal means that no repair had begun. */
@@ -126,11 +131,12 @@ export function findMissingSegment(repairs: readonly RepairStep[], names: readon
   return undefined;
 }
 
-/** Returns a step that repeats the write from the start of its first page, with both copies of its vote. */
+/** Repeats the write from the start of its first page. Its vote copy may be torn, so that is encoded again. */
 function planRewrite({ group, file, end }: LastWrite): WriteStep {
   const offset = pageStart(group.offset);
   const bytes = Buffer.from(file.subarray(offset, end));
-  if (group.voteCopy) encodeVoteCopy(bytes, group.offset - offset + group.sizeBytes - SECTOR_BYTES, group);
+  const lastSectorOffset = group.offset + group.sizeBytes - SECTOR_BYTES;
+  if (group.voteCopy) encodeVoteCopy(bytes, lastSectorOffset - offset, group);
   return { type: 'write', segment: group.segment, offset, bytes };
 }
 

@@ -4,10 +4,12 @@
  * installed, and an interrupted or damaged stream leaves nothing behind.
  * Invariants: S2 (corrupt data is never used), R11 (atomic snapshot installation).
  *
- * There is at most one snapshot, which passes through these states. Calls run one at a time, in order.
+ * There is at most one snapshot, which passes through these states. Calls that use the disk run one at a time.
  * 1. *Incoming*, from `begin` through each `chunk` to `end`. `abort` removes it.
  * 2. *Staged*: it is complete and verified, and the node loads it. `discard` removes it.
  * 3. *Installing*, from `takeStaged` to `finishInstall`, while `Generations` makes it the current generation.
+ *
+ * A repair calls `reserve` here to keep snapshots out. It fills a stage of its own, and ends with `takeForRepair`.
  *
  * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */
@@ -107,9 +109,7 @@ export class SnapshotStage {
   /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. */
   begin(header: SnapshotHeader): Promise<void> {
     return this.#queue.run(async () => {
-      if (this.#staged !== undefined || this.#isInstalling) {
-        throw new SnapshotRejectedError('another snapshot waits to be installed');
-      }
+      if (this.#hasCompleteSnapshot()) throw new SnapshotRejectedError('another snapshot waits to be installed');
       if (this.#isReserved) throw new SnapshotRejectedError('this member is repairing its data directory');
       await this.#dropIncoming();
       const identity = this.#nextIdentity();
@@ -196,7 +196,7 @@ export class SnapshotStage {
   /** Reserves the directory for a repair, until the result is called. Returns undefined if a snapshot is using it. */
   reserve(): Promise<(() => void) | undefined> {
     return this.#queue.run(async () => {
-      if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;
+      if (this.#incoming !== undefined || this.#hasCompleteSnapshot()) return undefined;
       this.#isReserved = true;
       return () => {
         this.#isReserved = false;
@@ -210,8 +210,8 @@ export class SnapshotStage {
     return this.#staged;
   }
 
-  /** Prevents `discard` from removing the staged backend. */
-  keep(): void {
+  /** Transfers ownership of the `staged` backend to the repair, so that `discard` no longer removes it. */
+  takeForRepair(): void {
     this.#staged = undefined;
   }
 
@@ -241,8 +241,12 @@ export class SnapshotStage {
     });
   }
 
+  #hasCompleteSnapshot(): boolean {
+    return this.#staged !== undefined || this.#isInstalling;
+  }
+
   #notifyIfSettled(): void {
-    if (this.#staged !== undefined || this.#isInstalling) return;
+    if (this.#hasCompleteSnapshot()) return;
     for (const notify of this.#waiters.splice(0)) notify();
   }
 
