@@ -34,14 +34,15 @@ export const peerSide = {
   folder: 'peer',
 } as const;
 
-/** Warns of a listener without TLS beside one with it, as during a conversion, or beside an unused certificate. */
+/** Warns of listeners without TLS if no listener uses the certificate, or if they bypass client certificates. */
 export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly ListenUrl[]): readonly string[] {
   if (tls === undefined) return [];
   const { prefix, requiresClientCert } = tls;
-  const hasTls = listenUrls.some(({ secure }) => secure);
-  // Only the member's own user may connect to its Unix socket.
-  const plain = listenUrls.filter(({ secure, path }) => !secure && !(hasTls && path)).map(({ text }) => text);
-  if (plain.length === 0 || (hasTls && !requiresClientCert)) return [];
+  const isCertificateUnused = !listenUrls.some(({ secure }) => secure);
+  // A Unix socket is no bypass, because only the member's own user may connect to it.
+  const bypassesClientCerts = ({ secure, path }: ListenUrl): boolean => requiresClientCert && !secure && !path;
+  const plain = listenUrls.filter((url) => isCertificateUnused || bypassesClientCerts(url)).map(({ text }) => text);
+  if (plain.length === 0) return [];
   return [
     `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
   ];
@@ -58,8 +59,9 @@ export function unusedPeerClientCertWarnings(values: FlagValues): readonly strin
 /** Throws if a configuration file overrides a flag or variable that restricts who may connect. */
 export function checkOverriddenRestrictions(values: FlagValues): void {
   const restrictions = [clientSide, peerSide].flatMap((side) => [...restrictionFlags(side), side.authFlag]);
-  for (const { name, text, source } of values.overridden()) {
-    if (!restrictions.includes(name) || text === values.text(name) || parseBool(text) === false) continue;
+  for (const { name, text: overriddenText, source } of values.overridden()) {
+    const wasRestriction = restrictions.includes(name) && parseBool(overriddenText) !== false;
+    if (!wasRestriction || overriddenText === values.text(name)) continue;
     const remedy = 'set it in that file, or as a LEASEHOLD_* variable';
     throw new ConfigError(name, `would not be enforced, because --config-file overrides ${source}; ${remedy}`);
   }

@@ -211,7 +211,7 @@ function logRejection({ clusterFile }: MemberConfig, rejection: RejectionEvent, 
 
 /**
  * A peer has said that this member was removed, or runs on outdated data. Marks the data as unusable, so that it is not
- * started again, and stops the member.
+ * started again, and stops the member. Such a rejection arrives only after `start`, so `booted` and `host` are set.
  */
 export function onDataRejected(
   { dataDir, clusterFile }: MemberConfig,

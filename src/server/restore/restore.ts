@@ -96,28 +96,30 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
   await checkTarget(config, paths, sourcePath);
   const isRootNew = !(await pathExists(paths.root));
   const lock = await lockDataDir(paths);
-  let isDone = false;
+  let isMemberWritten = false;
   try {
     if (options.dryRun) {
-      // A dry run restores into a scratch folder, which is removed below.
       await removePath(paths.memberNew);
       await makeDirectory(paths.memberNew);
       return await reportDryRun(await restoreInto(dataPaths(paths.memberNew), sourcePath, options, progress));
     }
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
-    isDone = true;
+    isMemberWritten = true;
     // A plain restore removes the marker of an earlier, failed migration. After a migration the marker stays, so that
     // the member's first start waits for all others. That start then removes it (`confirmIdentity`).
     if (!options.migrate) await unmarkMigration(paths);
     return summary;
   } finally {
     await lock.release();
-    if (!isDone) {
-      await removePath(paths.memberNew);
-      if (isRootNew) await removePath(paths.lock);
-      if (isRootNew) await rmdir(paths.root).catch(() => undefined);
-    }
+    if (!isMemberWritten) await removeCreatedFiles(paths, isRootNew);
   }
+}
+
+async function removeCreatedFiles(paths: DataPaths, isRootNew: boolean): Promise<void> {
+  await removePath(paths.memberNew);
+  if (!isRootNew) return;
+  await removePath(paths.lock);
+  await rmdir(paths.root).catch(() => undefined);
 }
 
 /** Validates the target directory and the flags without changing anything. `sourcePath` must be a real path. */
@@ -231,8 +233,8 @@ function hasValidTeamFile({ name, roles }: User, section: MemberSection): boolea
  *     5,000: it has only counted writes       `fixedSkip`     10^9 exceeds the writes between two backups
  *     about 10^13: it came from the clock     1               10^9 could put it over five hours ahead of the clock
  *
- * A leader cannot move a revision that is ahead to its clock, and adds `fixedSkip` instead. Two clusters restored from
- * one backup within those hours would then start at the same revision, and issue the same fencing tokens.
+ * If the revision is ahead of the clock, the leader can only add `fixedSkip`. Two clusters restored from one backup
+ * would then start at the same revision, and issue the same fencing tokens.
  */
 function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
