@@ -47,7 +47,7 @@ export function toJobInfo(
 }
 
 function wasLastRunByCron({ period, lastRun }: JobRecord): boolean {
-  return period !== undefined && isCronTime(period) && period.startMs === Date.parse(lastRun.occurrence);
+  return period !== undefined && isCronTime(period) && period.startMs === parseTimeMs(lastRun.occurrence);
 }
 
 interface StartedTime {
@@ -143,7 +143,7 @@ function hasEndedRecently(run: JobRun | undefined, nowMs: number): boolean {
 
 /** Whether the run is listed as later than the missed times: it is for a later time, or a backfill made after them. */
 function isAfterMissed(run: JobRun | undefined, { toMs }: MissedTimes): boolean {
-  return run !== undefined && (Date.parse(run.occurrence) >= toMs || run.startedAt > toMs);
+  return run !== undefined && ((parseTimeMs(run.occurrence) ?? 0) >= toMs || run.startedAt > toMs);
 }
 
 export function formatMissed({ fromMs, toMs, isUnknown }: MissedTimes): string {
