@@ -1,13 +1,14 @@
 /**
  * Tells an operator how a job is doing: in `leasectl jobs`, in the console and in the members' metrics. `toJobInfo`
  * summarizes the job's record and schedule (jobs.ts explains them), `jobStatus` judges the summary, and the rest
- * formats it. A *time* is an occurrence that stands for an instant, such as Monday's 02:30. Runs need not be in the
- * order of their times: a *backfill* runs an earlier time, and the record lists it as a named occurrence.
+ * formats it. Runs need not be in the order of their times: a *backfill* runs an earlier time by its name, such as
+ * `2027-01-04T02:30:00Z`, and the record lists it as a named occurrence.
  */
 
 import { escapeControls } from './escape.ts';
 import { formatIdentity } from './identity.ts';
 import {
+  type CronProgress,
   earlierRunsMax,
   isCronTime,
   type JobRecord,
@@ -15,7 +16,6 @@ import {
   type MissedTimes,
   type Pause,
   parseTimeMs,
-  type ScheduleRecord,
   type ScheduleValue,
 } from './jobs.ts';
 
@@ -24,7 +24,7 @@ export interface JobInfo {
   readonly name: string;
   /** Latest first. Empty if the job has a schedule, but has not run yet. */
   readonly runs: readonly JobRun[];
-  readonly schedule: ScheduleRecord | undefined;
+  readonly schedule: CronProgress | undefined;
   readonly pauses: readonly Pause[];
   /** The job's last run was by a cron expression, and an operator has removed its schedule. */
   readonly isRemoved: boolean;
@@ -46,8 +46,10 @@ export function toJobInfo(
   return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, latestMs: times[0]?.startMs, failed };
 }
 
+/** Only a run by `cron` stores a schedule, so only after one does a missing schedule show a removal. */
 function wasLastRunByCron({ period, lastRun }: JobRecord): boolean {
-  return period !== undefined && isCronTime(period) && period.startMs === parseTimeMs(lastRun.occurrence);
+  const isLastRunOfPeriod = period !== undefined && period.startMs === parseTimeMs(lastRun.occurrence);
+  return isLastRunOfPeriod && isCronTime(period);
 }
 
 interface StartedTime {
@@ -86,8 +88,9 @@ function startedTimes({ lastRun, period, named }: JobRecord): readonly StartedTi
 function findFailure(times: readonly StartedTime[], runs: readonly JobRun[]): string | undefined {
   const run = lastEndedRun(runs);
   if (run === undefined) return undefined;
-  const latest = times.find(({ state }) => state !== 'running');
-  if (latest?.state === 'failed' && isBackfill(run, latest)) return new Date(latest.startMs).toISOString();
+  const latestEnded = times.find(({ state }) => state !== 'running');
+  const followsFailedTime = latestEnded?.state === 'failed' && isBackfill(run, latestEnded);
+  if (followsFailedTime) return new Date(latestEnded.startMs).toISOString();
   return run.result === 'succeeded' ? undefined : run.occurrence;
 }
 
@@ -109,11 +112,9 @@ function isBackfill({ occurrence }: JobRun, latest: StartedTime): boolean {
 export type JobStatus = 'ok' | 'paused' | 'overdue' | 'missed' | 'failed';
 
 export const jobStatuses: readonly JobStatus[] = ['ok', 'paused', 'overdue', 'missed', 'failed'];
-/** A scheduled time is overdue after this long. */
 export const overdueMs = 60_000;
 /** A job without a schedule may never run again, so its failure counts only this long. */
 const failureMsMax = 86_400_000;
-/** A record holds the last run and the earlier ones. */
 const runsMax = 1 + earlierRunsMax;
 
 export function activePause(pauses: readonly Pause[], nowMs: number): Pause | undefined {
@@ -167,13 +168,13 @@ export function jobHistory({ runs, schedule }: JobInfo): readonly (JobRun | Miss
  * `shop/backup`, `ok`, `2027-01-05T02:30:00Z`, `ok failed ok`, …
  */
 export function jobRow(job: JobInfo, nowMs: number, formatDuration: (ms: number) => string): readonly string[] {
-  const [last, ...earlier] = jobHistory(job);
+  const [shown, ...earlier] = jobHistory(job);
   const pause = activePause(job.pauses, nowMs);
   const expectsRun = pause === undefined || pause.untilMs !== undefined;
   const formatEarlier = (each: JobRun | MissedTimes): string =>
     'result' in each ? each.result.replace('succeeded', 'ok') : each.isUnknown ? 'unknown' : 'missed';
   const status = jobStatus(job, nowMs);
-  const cells = runCells(last, formatDuration);
+  const cells = runCells(shown, formatDuration);
   // The cells show only the last run. If the status is due to another occurrence, the result names that too.
   const isOtherFailed = status === 'failed' && job.failed !== job.runs[0]?.occurrence;
   return [

@@ -113,7 +113,7 @@ export interface JobRecord {
 }
 
 /** What the cluster expects of a job that has a cron expression. Times are in milliseconds since 1970. */
-export interface ScheduleRecord {
+export interface CronProgress {
   readonly cron: string;
   readonly timeZone: string;
   /** Each time up to this one has been started or missed, or precedes the schedule. */
@@ -162,8 +162,8 @@ export interface RunRequest extends Pick<JobRun, 'occurrence' | 'attempt'> {
 
 /** The value of the schedule's key. A job without an expression has the key only for a pause. */
 export interface ScheduleValue {
-  readonly scheduled: ScheduleRecord | undefined;
-  /** Oldest first. Only the last can be in force; the others have times that the schedule has yet to pass. */
+  readonly scheduled: CronProgress | undefined;
+  /** Oldest first. Only the last can be in force; an ended pause is kept until `afterMs` has passed it. */
   readonly pauses: readonly Pause[];
   readonly request: RunRequest | undefined;
 }
@@ -200,7 +200,6 @@ export function jobScheduleKey(name: string): string {
   return jobLockName(name) + scheduleSuffix;
 }
 
-/** The parts of the key of a job's record or schedule. */
 export interface JobKey {
   readonly namespace: string;
   /** The job's lock, with the namespace. */
@@ -246,7 +245,7 @@ export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[
     const isValid =
       client === 'leasehold' &&
       [lastRun, ...earlier].every(isRun) &&
-      isPeriod(period ?? {}) &&
+      (period === undefined || period === null || isPeriod(period)) &&
       (past === undefined || (past.spans.every(isSpan) && fitsDate(past.forgottenMs ?? 0))) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
     if (!isValid) return undefined;
@@ -271,7 +270,7 @@ function isRun(run: Readonly<Record<string, unknown>>): boolean {
   );
 }
 
-/** Any field may be absent. */
+/** Rejects only values on which a reader would throw or miscalculate a time. It does not check for absent fields. */
 function isPeriod(period: Readonly<Record<string, unknown>>): boolean {
   const { startMs = 0, timeMs = 0, lease = '0', clockHost = '', calledMs = 0, succeededMs = 0 } = period;
   return (
@@ -304,23 +303,32 @@ export function decodeScheduleValue(value: Uint8Array): ScheduleValue | undefine
   try {
     const { client, pauses = [], request, ...fields } = JSON.parse(decodeUtf8(value));
     const { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs } = fields;
-    const hasExpression =
-      [cron, timeZone].every(isText) &&
-      (catchUpMs === undefined || catchUpMs >= 0) &&
-      Math.abs(zoneOffsetMs ?? 0) < 86_400_000 &&
-      (attempts === undefined || attempts >= 1) &&
-      [afterMs, nextMs, changedMs ?? 0, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(fitsDate);
+    const progress = { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs };
+    const scheduled = cron === undefined ? undefined : progress;
     const isValid =
       client === 'leasehold' &&
-      (hasExpression || (cron === undefined && pauses.length > 0)) &&
+      (scheduled === undefined ? pauses.length > 0 : isCronProgress(scheduled)) &&
       pauses.every(isPause) &&
-      (request === undefined ||
-        (isText(request.occurrence) && Number.isFinite(request.attempt) && fitsDate(request.untilMs)));
-    const scheduled = { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs };
-    return isValid ? { scheduled: hasExpression ? scheduled : undefined, pauses, request } : undefined;
+      (request === undefined || isRunRequest(request));
+    return isValid ? { scheduled, pauses, request } : undefined;
   } catch {
     return undefined;
   }
+}
+
+function isCronProgress(progress: CronProgress): boolean {
+  const { cron, timeZone, afterMs, zoneOffsetMs, nextMs, catchUpMs, missed, attempts, changedMs } = progress;
+  return (
+    [cron, timeZone].every(isText) &&
+    (catchUpMs === undefined || catchUpMs >= 0) &&
+    Math.abs(zoneOffsetMs ?? 0) < 86_400_000 &&
+    (attempts === undefined || attempts >= 1) &&
+    [afterMs, nextMs, changedMs ?? 0, ...(missed === undefined ? [] : [missed.fromMs, missed.toMs])].every(fitsDate)
+  );
+}
+
+function isRunRequest({ occurrence, attempt, untilMs }: Readonly<Record<string, unknown>>): boolean {
+  return isText(occurrence) && Number.isFinite(attempt) && fitsDate(untilMs);
 }
 
 function isPause({ fromMs, untilMs = 0, by, why = '' }: Readonly<Record<string, unknown>>): boolean {

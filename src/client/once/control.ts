@@ -18,7 +18,7 @@ import { activePause, type JobStatus } from '../listing/job-status.ts';
 import type { JobRun, Pause, ScheduleValue } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
-import { ControlledJob, declare, exists, iso, type Read } from './controlled-job.ts';
+import { ControlledJob, exists, iso, operatorMetadata, type Read } from './controlled-job.ts';
 import { withPosition } from './due.ts';
 import { lastAttempt, runsOf, stateOf, storedCron } from './history.ts';
 import { type RequestedRun, requestRun } from './requested-run.ts';
@@ -143,18 +143,20 @@ export class JobControl {
    */
   async run(options: RunOptions = {}): Promise<RequestedRun> {
     const { signal, force = false } = options;
-    const occurrence = iso(chooseTimeMs(this.#job.subject, await this.#job.readExisting({ signal }), options));
+    const existing = await this.#job.readExisting({ signal });
+    const occurrence = iso(chooseTimeMs(this.#job.subject, existing, options));
+    // The result of an old time may be in the job's archive, which only a read for that occurrence includes.
     const state = await this.#job.read({ signal }, occurrence);
-    const known = stateOf({ name: occurrence }, state);
-    if (!force && (known === 'succeeded' || known === 'unknown')) {
-      const fact = known === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
-      const { failed = occurrence } = this.#job.statusOf(state);
-      const other = failed === occurrence ? '' : ` (the time that has failed is ${failed})`;
+    const outcome = stateOf({ name: occurrence }, state);
+    if (!force && (outcome === 'succeeded' || outcome === 'unknown')) {
+      const fact = outcome === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
+      const { failed } = this.#job.statusOf(state);
+      const other = failed === undefined || failed === occurrence ? '' : ` (the time that has failed is ${failed})`;
       throw invalidArgument(`${this.#job.subject} ${fact} for ${occurrence}${other}; ${forceAdvice}`);
     }
     // Two operators, or one who repeats the command, wait for the same attempt.
-    const attempt = lastAttempt({ name: occurrence }, state) + (known === 'running' ? 0 : 1);
-    return await requestRun(this.#job, { occurrence, attempt, hadSucceeded: known === 'succeeded' }, signal);
+    const attempt = lastAttempt({ name: occurrence }, state) + (outcome === 'running' ? 0 : 1);
+    return await requestRun(this.#job, { occurrence, attempt, hadSucceeded: outcome === 'succeeded' }, signal);
   }
 
   /**
@@ -162,7 +164,7 @@ export class JobControl {
    * Its runs are kept. Close the schedule on every instance: one that still has it stores it again.
    */
   async unschedule(settings: CallSettings = {}): Promise<boolean> {
-    return await this.#job.store.deleteSchedule(settings, declare('unschedule'));
+    return await this.#job.store.deleteSchedule(settings, operatorMetadata('unschedule'));
   }
 
   /** Resolves to false if `change` returns undefined. */
@@ -175,8 +177,9 @@ export class JobControl {
       const state = await this.#job.readExisting(settings);
       const pauses = change(state);
       if (pauses === undefined) return false;
-      if (await this.#job.store.writeSchedule(withPauses(state, pauses), state, settings, declare(act))) return true;
-      await this.#job.sleep(polls, settings.signal);
+      const value = withPauses(state, pauses);
+      if (await this.#job.store.writeSchedule(value, state, settings, operatorMetadata(act))) return true;
+      await this.#job.sleepUnlessAborted(polls, settings.signal);
     }
   }
 }
@@ -191,9 +194,9 @@ function withPauses(state: Read, pauses: readonly Pause[]): ScheduleValue {
   if (scheduled === undefined) return { ...state, pauses: pauses.filter(isInForce) };
   const cron = storedCron(scheduled);
   // `next` returns a time after its argument, so the `- 1` includes `fromMs` itself.
-  const coversTime = ({ fromMs, untilMs }: Pause): boolean => cron.next(fromMs - 1) < (untilMs ?? 0);
+  const coversTime = ({ fromMs, untilMs }: Pause): boolean => untilMs !== undefined && cron.next(fromMs - 1) < untilMs;
   const value = { ...state, pauses: pauses.filter((each) => isInForce(each) || coversTime(each)).slice(-pausesMax) };
-  // The schedule stays at the same `afterMs`. This call only computes the fields that depend on the pauses.
+  // Given the schedule's own `afterMs` and settings, this only computes the fields that depend on the pauses.
   return withPosition(value, cron, scheduled.afterMs, scheduled);
 }
 

@@ -60,8 +60,7 @@ export class ControlledJob {
     );
   }
 
-  /** Waits before the next poll. Resolves early if `signal` aborts. */
-  async sleep(polls: number, signal: AbortSignal | undefined): Promise<void> {
+  async sleepUnlessAborted(polls: number, signal: AbortSignal | undefined): Promise<void> {
     const { clock, closed } = this.context;
     const delayMs = Math.min(pollMsMax, pollDelayMs(clock, polls));
     await withAnySignal([signal, closed], (either) => sleep(clock, delayMs, either));
@@ -72,8 +71,8 @@ export function exists({ record, scheduleRevision }: JobState): boolean {
   return record !== undefined || scheduleRevision !== 0n;
 }
 
-/** Returns the request metadata by which a member recognizes a write as an operator's action. */
-export function declare(act: JobAct): Readonly<Record<string, string>> {
+/** By this request metadata, a member recognizes a write as an operator's action. */
+export function operatorMetadata(act: JobAct): Readonly<Record<string, string>> {
   return { [administrativeKey]: act };
 }
 

@@ -3,7 +3,7 @@
  * missed. Times start in increasing order, whatever expression they belong to, so none is repeated.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
-import type { MissedTimes, ScheduleRecord, ScheduleValue } from '../listing/jobs.ts';
+import type { CronProgress, MissedTimes, ScheduleValue } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
 import { storedCron } from './history.ts';
 import { earlyMsOf, toleranceMs } from './occurrences.ts';
@@ -13,7 +13,7 @@ import { clockPrecisionMs, type JobState } from './record.ts';
 /** A run that is at most this late has not been missed, unless the next one is due. */
 const punctualMsMax = 60_000;
 
-export function hasExpression(stored: ScheduleRecord | undefined, cron: Cron): boolean {
+export function hasExpression(stored: CronProgress | undefined, cron: Cron): boolean {
   return stored?.cron === cron.expression && stored.timeZone === cron.timeZone;
 }
 
@@ -29,7 +29,7 @@ export function agreementMsOf(cron: Cron, atMs: number): number {
 }
 
 /** A time of `cron`, or the instant that an instance with other time zone data has already given to its local time. */
-export function asStoredMs(cron: Cron, scheduled: ScheduleRecord | undefined, timeMs: number): number {
+export function asStoredMs(cron: Cron, scheduled: CronProgress | undefined, timeMs: number): number {
   if (scheduled === undefined || !hasExpression(scheduled, cron)) return timeMs;
   const earlierMs = timeMs - cron.lagMs(scheduled);
   return earlierMs <= scheduled.afterMs ? earlierMs : timeMs;
@@ -94,7 +94,7 @@ export function withPosition(
   { scheduled, pauses: all, request }: ScheduleValue,
   cron: Cron,
   afterMs: number,
-  { catchUpMs, missed = scheduled?.missed }: Pick<ScheduleRecord, 'catchUpMs' | 'missed'>,
+  { catchUpMs, missed = scheduled?.missed }: Pick<CronProgress, 'catchUpMs' | 'missed'>,
 ): ScheduleValue {
   const pauses = all.filter(({ untilMs }) => untilMs === undefined || untilMs > afterMs);
   const timed = pauses.filter(({ untilMs }) => untilMs !== undefined);

@@ -36,8 +36,9 @@ interface Copy {
 const ageMsMax = 3_600_000;
 /** Timers stop while a machine is suspended, so a wait compares the clocks this often. */
 const sleepMsMax = 60_000;
-/** A refused watch is tried again after this long, and a wait for the lock ends. Each time, a read follows. */
-const readIntervalMs = 60_000;
+const refusedWatchRetryMs = 60_000;
+/** A wait for the lock ends with a read after this long, in case its watch has missed the release. */
+const lockWaitMsMax = 60_000;
 /** Most runs end within this time, and their result shows it. Only for a longer one is the lock watched. */
 const lockWatchDelayMs = 1_000;
 /** If the watch on the lock fails, the keys are read after this long. */
@@ -66,7 +67,7 @@ export class JobMirror {
     this.#changed.reset();
     const observation = await read();
     this.#readRevision = observation.state.revision;
-    copy.read = { ...observation, at: readClocks(this.#pool.context.clock) };
+    if (this.#copy === copy) copy.read = { ...observation, at: readClocks(this.#pool.context.clock) };
     return observation;
   }
 
@@ -106,7 +107,7 @@ export class JobMirror {
         if (how === 'closed') return;
         // The cause, such as a missing permission, may stop the job too. A read now reports it before the next run.
         this.invalidate();
-        void sleep(this.#pool.context.clock, readIntervalMs, signal).then(() => this.#follow(which, key));
+        void sleep(this.#pool.context.clock, refusedWatchRetryMs, signal).then(() => this.#follow(which, key));
       },
     });
   }
@@ -133,12 +134,13 @@ export class JobMirror {
    * copy does not contain those, so a read must follow every end of the wait other than a change.
    */
   async untilUnlocked(observation: Observation): Promise<void> {
-    await this.whileUnchanged(readIntervalMs, (signal) => this.#untilLockKeyDeleted(observation, signal));
+    await this.whileUnchanged(lockWaitMsMax, (signal) => this.#untilLockKeyDeleted(observation, signal));
     if (!this.#changed.signal.aborted) this.invalidate();
   }
 
   async #untilLockKeyDeleted({ state, nowMs }: Observation, signal: AbortSignal): Promise<void> {
     const { clock } = this.#pool.context;
+    // `withPuts` may have taken `isLocked` from a put that is newer than `state.revision`, which is that of the read.
     const putRevision = this.#copy.recordPut?.modRevision ?? 0n;
     const lockedAtRevision = putRevision > state.revision ? putRevision : state.revision;
     // The copy may show a run that crashed long ago. Delaying the watch would then make this instance miss its turn

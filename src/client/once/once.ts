@@ -6,7 +6,7 @@
  * - `cron: '30 2 * * *'` (cron-call.ts): the expression's latest time, such as 02:30 today.
  * - `occurrence: '2027-01-04'` (named-call.ts): that name.
  *
- * The steps are the same for all kinds (`#attempt`):
+ * All kinds take these steps (`#attempt`). Each adds one of its own, which is an optional method of `CallKind`.
  *
  * 1. Read the job's keys (../listing/jobs.ts), whose record shows which occurrences have been started.
  * 2. Skip if this occurrence is one of them, or if an operator has paused the job.
@@ -99,7 +99,8 @@ export class OnceCall {
       const outcome = await this.#attempt().catch((error) => this.#toOutage(error));
       if (isStarted(outcome)) return outcome;
       if (isSkipped(outcome)) {
-        if (outcome.reason === 'running') this.#budget.onOccurrenceRunning();
+        // The default timeout does not run out while this call's own occurrence is running.
+        if (outcome.reason === 'running') this.#budget.restartIfDefault();
         if (!this.#shouldWait(outcome)) return outcome;
         this.#rejectOwnWait();
       } else if (this.#budget.isOver()) {
@@ -115,7 +116,7 @@ export class OnceCall {
     }
   }
 
-  /** Takes steps 1 to 3 once. */
+  /** Takes steps 1 to 3 once. A `Skipped` is the call's result unless `#shouldWait` calls for another attempt. */
   async #attempt(): Promise<Started | Skipped> {
     const kind = this.#kind;
     const state = await kind.read();
@@ -143,7 +144,7 @@ export class OnceCall {
     // If the lock is held and no run is recorded, another call may be about to record the start of this occurrence.
     // The result `busy` would hide that the occurrence runs.
     const mayBeStarting = reason === 'busy' && lastRun?.result !== 'running';
-    return mayBeStarting && this.#budget.allowsWaitForStart();
+    return mayBeStarting && this.#budget.allowsBriefWaitForOtherStart();
   }
 
   /**
@@ -174,12 +175,11 @@ export class OnceCall {
   #reportOutage({ error }: Outage, polls: number): void {
     const { subject } = this.#request;
     recordRetry(this.#parts.context, subject, error);
-    if (polls === 0 && this.#budget.isCutForUnreachedCluster()) {
+    if (polls === 0 && this.#budget.isLimitedUntilClusterReached()) {
       warn(`${subject} has not reached the cluster, and keeps trying for up to a minute: ${error.message}`);
     }
   }
 
-  /** Returns the settings for one request. */
   #settings(): CallSettings {
     return { signal: this.#request.options.signal, timeout: this.#budget.requestTimeoutMs() };
   }

@@ -8,7 +8,7 @@ import type { Clock } from '../clock.ts';
 import { cancelledError, LeaseError } from '../errors.ts';
 import { formatIdentity } from '../listing/identity.ts';
 import { type JobRun, parseTimeMs } from '../listing/jobs.ts';
-import { type ControlledJob, declare, type Read } from './controlled-job.ts';
+import { type ControlledJob, operatorMetadata, type Read } from './controlled-job.ts';
 import { findStarted, lastAttempt, runsOf } from './history.ts';
 import { stoppedText } from './run.ts';
 
@@ -29,6 +29,10 @@ const takeMsMax = 15_000;
 /** A request ends after this time unless it is renewed, so one whose caller has died starts no run much later. */
 const requestMs = 60_000;
 
+/**
+ * Resolves to the wanted attempt if it succeeds, and otherwise rejects. An attempt that a shutdown has stopped says
+ * nothing about the job, so the next is then requested, up to the schedule's `attempts`.
+ */
 export async function requestRun(
   job: ControlledJob,
   wanted: Wanted,
@@ -47,7 +51,7 @@ async function untilEnded(job: ControlledJob, wanted: Wanted, signal: AbortSigna
   for (let polls = 0; ; polls++) {
     const state = await job.retry(() => job.read({ signal }, wanted.occurrence), signal);
     if (!isRunning(state, wanted)) return state;
-    await job.sleep(polls, signal);
+    await job.sleepUnlessAborted(polls, signal);
   }
 }
 
@@ -80,7 +84,7 @@ function findRun({ record }: Read, { occurrence, attempt }: Wanted): JobRun | un
 
 /**
  * Keeps one request stored until its attempt starts. When the operator's signal aborts, the request must still be
- * withdrawn. So the calls to the cluster do not get that signal, and only `#poll` acts on it.
+ * withdrawn. So the signal cancels no call to the cluster. It only cuts the sleeps and retries between polls short.
  */
 class PendingRequest {
   readonly #job: ControlledJob;
@@ -101,7 +105,7 @@ class PendingRequest {
     for (let polls = 0; ; polls++) {
       const result = await this.#job.retry(() => this.#poll(), this.#signal);
       if (result !== 'notStarted') return result;
-      await this.#job.sleep(polls, this.#signal);
+      await this.#job.sleepUnlessAborted(polls, this.#signal);
     }
   }
 
@@ -115,17 +119,19 @@ class PendingRequest {
       // If an instance takes the request at this moment, the withdrawal fails, and the next poll shows the run.
       const isGone = stored === 'none' || stored === 'foreign' || (await this.#withdraw(state));
       if (isGone) throw this.#giveUpError();
-    } else if (state.scheduled !== undefined && (stored === 'none' || stored === 'expiring')) {
+    } else if (stored === 'none' || stored === 'expiring') {
       await this.#store(state);
     }
     return 'notStarted';
   }
 
   async #store(state: Read): Promise<void> {
+    // The schedule was removed after the operator's call. No instance can take a request until one stores it again.
+    if (state.scheduled === undefined) return;
     const { occurrence, attempt } = this.#wanted;
     const request = { occurrence, attempt, untilMs: state.nowMs + requestMs };
     // Only the first write is an operator's action; the others renew it.
-    const metadata = this.#wasStored ? undefined : declare('job run');
+    const metadata = this.#wasStored ? undefined : operatorMetadata('job run');
     if (await this.#job.store.writeSchedule({ ...state, request }, state, {}, metadata)) this.#wasStored = true;
   }
 
@@ -152,8 +158,7 @@ function storedRequest({ request, nowMs }: Read, { occurrence, attempt }: Wanted
 class TakeLimit {
   readonly #clock: Clock;
   #startMs = 0;
-  /** The mod revision of the job's record at the last poll. */
-  #recordRevision: bigint | undefined;
+  #lastRecordRevision: bigint | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -161,9 +166,9 @@ class TakeLimit {
 
   /** Starts the time at the first poll, and again during or after another run, and behind another's request. */
   observe({ isLocked, modRevision }: Read, stored: StoredRequest): void {
-    const isObstructed = isLocked || modRevision !== this.#recordRevision || stored === 'foreign';
-    if (isObstructed) this.#startMs = this.#clock.monotonicMs();
-    this.#recordRevision = modRevision;
+    const isObstructed = isLocked || modRevision !== this.#lastRecordRevision || stored === 'foreign';
+    if (this.#lastRecordRevision === undefined || isObstructed) this.#startMs = this.#clock.monotonicMs();
+    this.#lastRecordRevision = modRevision;
   }
 
   hasPassed(): boolean {

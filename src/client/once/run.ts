@@ -8,9 +8,6 @@
  *     throws    is held    failed            the job's error
  *     returns   was lost   lost              the error of the loss
  *     throws    was lost   lost              the job's error
- *
- * The result goes into the record twice: as `lastRun`, and into the entry of its occurrence. That entry is the last of
- * the list `named` if the caller has named the occurrence, such as `migration-42`, and otherwise `period`.
  */
 
 import { checkOnRead, onAbort } from '../abort.ts';
@@ -80,12 +77,12 @@ export class StartedRun {
     // After `maxHold`, the lock is lost, and this stops waiting for the job, which may go on running.
     if (maxHoldMs !== undefined) held.startMaxHold(maxHoldMs);
     const [outcome] = await Promise.allSettled([held.withinMaxHold(() => this.#call(job, stop))]);
-    const loss = held.held() ? undefined : lostError(held.signal);
+    const knownLoss = held.held() ? undefined : lostError(held.signal);
     const stopReason: unknown = stop?.reason;
     held.stopMaxHold();
     const duration = Math.round(elapsedMs(this.#context.clock, start));
 
-    const { end, write } = await this.#recordResult({ outcome, loss, stopReason, duration });
+    const { end, write } = await this.#recordResult({ outcome, loss: knownLoss, stopReason, duration });
     await held[Symbol.asyncDispose]();
 
     if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finishedRun(record.lastRun, end) });
@@ -121,24 +118,19 @@ export class StartedRun {
     if (end.loss !== undefined) return { end, write: await this.#write(end) };
     const write = await this.#write(end, guardOf(held));
     if (write !== 'refused') return { end, write };
+    // Either the record has changed or the key is gone. Releasing the lock now, instead of in `run`, tells which.
     const checkedEnd = { ...end, loss: await findRemovalByRelease(held) };
     return { end: checkedEnd, write: await this.#write(checkedEnd) };
   }
 
   /**
    * Writes the result unless the record has changed, so even without a guard it replaces no later run. Never rejects.
-   * It always makes one attempt. It retries only while the lock is held, and for one TTL, because the job can run
-   * nowhere until the lock is released.
+   * It retries for one TTL at most, because the job can run nowhere until the lock is released. After a loss or a
+   * release, `held.signal` has aborted, and it makes a single attempt.
    */
   async #write(end: JobEnd, guard?: Guard): Promise<WriteResult> {
-    const { held, record, modRevision, isNamed } = this.#started;
-    const lastRun = finishedRun(record.lastRun, end);
-    const { period, named } = record;
-    // An operator can force another run of an occurrence that has succeeded. If that fails, the success still counts.
-    const succeeded = lastRun.result === 'succeeded' || (isNamed ? named.at(-1) : period)?.succeeded === true;
-    const finished: JobRecord = isNamed
-      ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
-      : { ...record, lastRun, period: period && { ...period, succeeded } };
+    const { held, modRevision } = this.#started;
+    const finished = finishedRecord(this.#started, end);
     const { clock } = this.#context;
     const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
     const shouldRetry = (error: unknown): error is LeaseError =>
@@ -169,7 +161,17 @@ function findRemovalByRelease(held: Held): Promise<LeaseError | undefined> {
   );
 }
 
-/** Adds the result to the run that was recorded at the start. */
+/** Puts the result into the record twice: as `lastRun`, and into the entry of its occurrence. */
+function finishedRecord({ record, isNamed }: Started, end: JobEnd): JobRecord {
+  const lastRun = finishedRun(record.lastRun, end);
+  const { period, named } = record;
+  // An operator can force another run of an occurrence that has succeeded. If that fails, the success still counts.
+  const succeeded = lastRun.result === 'succeeded' || (isNamed ? named.at(-1) : period)?.succeeded === true;
+  return isNamed
+    ? { ...record, lastRun, named: withNamed(named, lastRun, succeeded).named }
+    : { ...record, lastRun, period: period && { ...period, succeeded } };
+}
+
 function finishedRun(started: JobRun, { outcome, loss, stopReason, duration }: JobEnd): FinishedRun {
   const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
   const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;

@@ -17,9 +17,6 @@
  *    another instance is first, the keys change, which ends the wait.
  * 4. Read the keys, because the copy may be late, and do the work if it is still needed (`#work`).
  *
- * The expression that applies is normally the instance's own. After a deploy that changes it, the stored expression
- * may still have a time to run, which would be lost if it were replaced. So it applies until that time has run.
- *
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { onAbort } from '../abort.ts';
@@ -74,14 +71,12 @@ export class Schedule implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #stopRun = new AbortController();
   readonly #mirror: JobMirror;
-  /** Remembers how far the job has got, in case its keys are deleted or restored from a backup. */
   readonly #positions: PositionTracker;
   readonly #turns: TurnTaker;
   #loopEnded: Promise<void> | undefined;
   /** The cluster's time minus this machine's. */
   #offsetMs = 0;
-  /** The fencing token of the last run that this instance has made. */
-  #lastRunToken: bigint | undefined;
+  #lastOwnRunToken: bigint | undefined;
   /** The consecutive steps that have failed, or lost a race. */
   #setbacks = 0;
 
@@ -206,9 +201,9 @@ export class Schedule implements AsyncDisposable {
   /** Waits for this instance's turn and does the work, unless the keys change or the plan expires first. */
   async #workInTurn(plan: Work, position: Position): Promise<WorkResult> {
     const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
-    // Until the work has ended, it counts toward the client's load, which delays the turns of its other schedules.
-    using loadShare = await this.#mirror.whileUnchanged(validMs, (signal) => this.#turns.take(plan, position, signal));
-    return loadShare === undefined ? 'outdated' : await this.#work(idOf(plan));
+    // Until it is disposed, the turn counts toward the client's load, which delays the turns of its other schedules.
+    using turn = await this.#mirror.whileUnchanged(validMs, (signal) => this.#turns.take(plan, position, signal));
+    return turn === undefined ? 'outdated' : await this.#work(idOf(plan));
   }
 
   /** Reads the keys, and does the work with this `id` if the job still needs it. */
@@ -229,14 +224,13 @@ export class Schedule implements AsyncDisposable {
     return isDone ? 'done' : 'lostRace';
   }
 
-  /**
-   * Returns undefined if the keys must be read. That includes a job that seems to have run a time well in the future:
-   * some clock is then wrong, and only a read compares the clocks.
-   */
+  /** Returns undefined if the keys must be read. */
   #positionFromCopy(): Position | undefined {
     const observation = this.#mirror.observe();
     const position = observation && this.#positions.advance(observation, 'copy');
-    return position && position.afterMs <= position.nowMs + overdueMs ? position : undefined;
+    // If the job seems to have run a time well in the future, some clock is wrong, and only a read compares the clocks.
+    const seemsToHaveRunInFuture = position !== undefined && position.afterMs > position.nowMs + overdueMs;
+    return seemsToHaveRunInFuture ? undefined : position;
   }
 
   async #read(signal: AbortSignal): Promise<Position> {
@@ -257,7 +251,7 @@ export class Schedule implements AsyncDisposable {
     const request = { state, occurrence, attempt, timing, scheduleValue: value, offsetMs: this.#offsetMs };
     const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
     if (started === undefined) return false;
-    this.#lastRunToken = started.held.token;
+    this.#lastOwnRunToken = started.held.token;
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, started);
     const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
     if (outcome.status === 'fulfilled') {
@@ -275,12 +269,14 @@ export class Schedule implements AsyncDisposable {
    * them. So they are reported before the write, although two instances that race may then both report them.
    */
   #reportLosses(plan: Work, { state }: Position): void {
+    if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
     const last = state.record?.lastRun;
+    if (plan.type !== 'run' || last === undefined) return;
     // A process that has lost its lock but is alive reports that itself, and records the run's duration if it can.
     // So only a lost run without a duration counts as a crash.
-    const hasCrashed = last?.result === 'lost' && last.duration === undefined;
-    const isLost = hasCrashed && last.token !== this.#lastRunToken;
-    if (plan.type === 'store' && plan.missed !== undefined) this.#reporter.reportMissed(plan.missed);
-    else if (plan.type === 'run' && isLost && !isRunOf(last, plan.occurrence)) this.#reporter.reportLost(last);
+    const hasCrashed = last.result === 'lost' && last.duration === undefined;
+    const isOwnRun = last.token === this.#lastOwnRunToken;
+    const isRetried = isRunOf(last, plan.occurrence);
+    if (hasCrashed && !isOwnRun && !isRetried) this.#reporter.reportLost(last);
   }
 }

@@ -25,18 +25,16 @@ export class WaitBudget {
     return this.#remainingMs() <= 0;
   }
 
-  /** The default budget does not run out while the call's own occurrence is running. */
-  onOccurrenceRunning(): void {
+  restartIfDefault(): void {
     if (this.#mode === 'default') this.#start = readClocks(this.#context.clock);
   }
 
   /** Even a call without a budget waits briefly for another call that is recording its start. */
-  allowsWaitForStart(): boolean {
+  allowsBriefWaitForOtherStart(): boolean {
     return this.#mode === 'none' && elapsedMs(this.#context.clock, this.#start) < startMsMax;
   }
 
-  /** Whether the budget is cut to `unreachedMsMax`. */
-  isCutForUnreachedCluster(): boolean {
+  isLimitedUntilClusterReached(): boolean {
     return this.#mode === 'default' && !this.#context.calls.hasReachedCluster;
   }
 
@@ -55,7 +53,7 @@ export class WaitBudget {
   }
 
   #remainingMs(): number {
-    const totalMs = this.isCutForUnreachedCluster() ? Math.min(this.#totalMs, unreachedMsMax) : this.#totalMs;
+    const totalMs = this.isLimitedUntilClusterReached() ? Math.min(this.#totalMs, unreachedMsMax) : this.#totalMs;
     return totalMs - elapsedMs(this.#context.clock, this.#start);
   }
 }

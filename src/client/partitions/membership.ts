@@ -117,7 +117,9 @@ export class Membership {
       changed.reset();
       const group = this.#groupIn(view);
       this.#adoptNewPlan(group);
-      const nextPlan = this.#observe(group);
+      // A partition that fails in other instances too says nothing about the health of this one.
+      health.observe(group.keys.filter((key) => key !== group.own));
+      const nextPlan = this.#planNext(group);
       await this.#updateOwnKey(group, nextPlan);
 
       const newUntilMs = this.#sampledState.isNew ? health.newUntilMs : Number.POSITIVE_INFINITY;
@@ -154,12 +156,11 @@ export class Membership {
   }
 
   /**
-   * `health` must know which partitions fail in others too, since those say nothing about this instance. `newcomers`
-   * and `planner` must know when each instance came or left, also in an instance that is not yet the oldest.
+   * Prepares the successor of the adopted plan. Every instance does so, because `newcomers` and `planner` must know
+   * when each came or left if this one becomes the oldest. The oldest too adopts its plan only once the view shows it.
    */
-  #observe({ keys, own }: Group): NextPlan {
-    const { context, health, newcomers, planner, plan } = this.#instance;
-    health.observe(keys.filter((key) => key !== own));
+  #planNext({ keys }: Group): NextPlan {
+    const { context, newcomers, planner, plan } = this.#instance;
     const nowMs = context.clock.monotonicMs();
     return planner.observe(plan, newcomers.selectCandidates(keys, plan, nowMs), nowMs);
   }
@@ -170,9 +171,9 @@ export class Membership {
     if (own.modRevision === this.#writtenOverRevision) return;
     const value = encodeInstance(this.#sampledState, own === oldest ? nextPlan.derive() : undefined);
     // An instance that joins may be the restart of one that has crashed, and whose key remains. So the few that joined
-    // just before it show that they are alive, by writing their keys even unchanged (newcomers.ts).
-    const mustAnswer = findUnanswered(keys).includes(own);
-    if (!mustAnswer && Buffer.compare(value, own.bytes) === 0) return;
+    // just before it show that they are alive, by a write that raises their keys' mod revisions (newcomers.ts).
+    const mustShowAlive = findUnanswered(keys).includes(own);
+    if (!mustShowAlive && Buffer.compare(value, own.bytes) === 0) return;
     await this.#write(value, own);
     this.#writtenOverRevision = own.modRevision;
   }

@@ -97,28 +97,27 @@ export class Partitions implements AsyncDisposable {
     const unsubscribes = [clientClosed, this.#request.options.signal].map((each) =>
       onAbort(each, () => void this.close()),
     );
-    let session: Session | undefined = first;
     let lastLease = first.id;
     let lastMessage: string | undefined;
-    // Taking part never ends by itself. So every end counts as a failure, after which the loop backs off.
-    const attempt = async (): Promise<'failed'> => {
+    const report = (error: unknown): void => {
+      lastMessage = wrapError(error).message;
+      if (!signal.aborted) this.#report(error, undefined);
+    };
+    const joinAndTakePart = async (): Promise<'failed'> => {
       try {
-        session ??= await this.#join(lastLease, { signal });
+        const session = await this.#join(lastLease, { signal });
         lastLease = session.id;
-        await this.#takePart(session);
-      } catch (error) {
+        await this.#takePart(session).catch(report);
+      } catch (joinError) {
         // An error that prevents joining recurs at every attempt, and is reported only the first time.
-        const { message } = wrapError(error);
-        const isRepeated = session === undefined && message === lastMessage;
-        if (!signal.aborted && !isRepeated) this.#report(error, undefined);
-        lastMessage = message;
+        if (wrapError(joinError).message !== lastMessage) report(joinError);
       }
-      session = undefined;
       return 'failed';
     };
-    // The first attempt runs even after `close`, because it must leave the group.
-    await attempt();
-    await repeatInBackground(clock, { signal, backoffMs: retryBackoffMs, failures: 1 }, attempt);
+    // This runs even after `close`, because the instance must leave the group.
+    await this.#takePart(first).catch(report);
+    // Taking part never ends by itself. So every end, also the first, counts as a failure, and a back-off follows.
+    await repeatInBackground(clock, { signal, backoffMs: retryBackoffMs, failures: 1 }, joinAndTakePart);
     for (const unsubscribe of unsubscribes) unsubscribe();
   }
 
@@ -129,7 +128,7 @@ export class Partitions implements AsyncDisposable {
   #join(lastLease: bigint | undefined, options: Omit<WaitOptions, 'subject'>): Promise<Session> {
     const { context } = this.#parts;
     const request = this.#request;
-    const attempt = async (signal: AbortSignal): Promise<Session> => {
+    const tryJoin = async (signal: AbortSignal): Promise<Session> => {
       const session = await openSession(this.#parts, { ttl: request.ttlMs, signal });
       try {
         const value = encodeInstance(this.#instance.health.state());
@@ -146,7 +145,7 @@ export class Partitions implements AsyncDisposable {
     };
     // Like a campaign in an election, a join keeps retrying while the cluster has an alarm.
     const waitOptions = { ...options, subject: request.subject, isCampaign: true };
-    return Wait.run(context, waitOptions, (wait) => wait.retry(() => attempt(wait.signal)));
+    return Wait.run(context, waitOptions, (wait) => wait.retry(() => tryJoin(wait.signal)));
   }
 
   /** Works on the instance's share until it is closed or cannot continue, and then rejects with the reason. */
@@ -159,6 +158,7 @@ export class Partitions implements AsyncDisposable {
         return await new Membership(this.#instance, session, signal, onShare).follow();
       } catch (error) {
         const reason = signal.aborted ? signal.reason : error;
+        // A callback may be slow to end, so the next join does not wait for this.
         this.#track(this.#leave(session, reason));
         throw reason;
       } finally {

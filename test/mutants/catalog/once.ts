@@ -240,7 +240,7 @@ export const onceMutants: readonly Mutant[] = [
     'J39',
     'a recorded start that never ran is not reported',
     ['V18'],
-    edit(schedule, "plan.type === 'run' && isLost &&", "plan.type === 'run' && Boolean(false) && isLost &&"),
+    edit(schedule, 'if (hasCrashed &&', 'if (Boolean(false) && hasCrashed &&'),
   ),
   operationMutant(
     'J40',
