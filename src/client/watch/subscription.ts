@@ -154,7 +154,8 @@ export class Subscription<T = Uint8Array> implements Subscriber {
     const error = this.#pool.context.calls.classify(cause);
     // Older versions of etcd return "permission denied" for an expired auth token.
     const mayBeStaleToken = needsNewToken(error) || (error.code === 'permission_denied' && onCreate);
-    if (mayBeStaleToken && !this.#reauthenticated) {
+    const hasNoOtherToken = error.code === 'invalid_auth_token' && !error.retryable;
+    if (mayBeStaleToken && !hasNoOtherToken && !this.#reauthenticated) {
       this.#reauthenticated = true;
       this.#pool.reauthenticate(this);
       return;

@@ -336,6 +336,19 @@ test('replaces an invalid token immediately, then with backoff', async () => {
   expect([tokens, members.streams.length, reader.end]).toEqual([3, 4, 'open']);
 });
 
+test('ends all watches without a new stream if their token is rejected and cannot be replaced', async () => {
+  await using expired = new Client({ endpoints: ['a:1'], auth: { token: 't' }, clock, connect: members.connect });
+  const reader = new Reader(expired.watch('a'));
+  await flush();
+  members.stream.sendCreated(1n, 10n);
+  const readers = [reader, new Reader(expired.watch('b'))];
+  await flush();
+  members.stream.break(grpcCodes.unauthenticated, 'etcdserver: invalid auth token');
+  await flush();
+  expect(members.streams.length).toBe(1);
+  for (const { end } of readers) expect(end).toMatchObject({ code: 'invalid_auth_token' });
+});
+
 test('retries with backoff after a transient cancellation by the server', async () => {
   const reader = await openWatch();
   members.stream.send({ watchId: 7n, canceled: true, cancelReason: 'etcdserver: too many watchers' });
