@@ -19,7 +19,7 @@ import { Int32ArrayPool } from './int32-array-pool.ts';
 const SEGMENT_SHIFT = 16;
 const segmentsMax = 2 ** (32 - SEGMENT_SHIFT);
 const cellsMin = 8;
-/** A segment with this many cells splits instead of growing. */
+/** A segment with this many cells splits instead of growing, as long as the hash has a segment bit left for that. */
 const cellsMax = 2_048;
 const cellsPerPage = 1_024;
 /** These bits of a cell hold the slot plus 1. The other bits come from the hash. An empty cell is 0. */
@@ -27,6 +27,7 @@ const SLOT_MASK = 0x0fff_ffff;
 /** Planned entries per segment in `reserve`. It is low enough that few segments need to split. */
 const reservedSlots = 1_440;
 const segmentsPerStep = 16;
+const workUnitsPerStep = itemsPerStep / itemsPerWorkUnit;
 /** Exclusive upper bound of slot numbers. */
 export const slotsMax = SLOT_MASK;
 
@@ -77,7 +78,7 @@ export class SlotHashTable {
     const segment = this.#segmentFor(hash);
     put(segment, hash, slot);
     const isFull = segment.size * 4 > segment.cells.length * 3;
-    if (isFull) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
+    if (isFull) this.#grow(segment, hash);
   }
 
   /**
@@ -110,7 +111,7 @@ export class SlotHashTable {
       // Touch each page now, so that one step of filling the table does not take hundreds of page faults.
       for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
       directory.push({ cells, size: 0, stride: segmentCount });
-      if (directory.length % segmentsPerStep === 0) yield itemsPerStep / itemsPerWorkUnit;
+      if (directory.length % segmentsPerStep === 0) yield workUnitsPerStep;
     }
     this.#directory = directory;
   }
@@ -138,23 +139,33 @@ export class SlotHashTable {
     return this.#directory[(hash >>> SEGMENT_SHIFT) & (this.#directory.length - 1)] as Segment;
   }
 
-  /** Grows or splits a full segment. `first` is its first index in the directory. */
-  #grow(segment: Segment, first: number): void {
-    const { stride } = segment;
-    let { cells } = segment;
-    if (cells.length < cellsMax || stride === segmentsMax) {
-      this.#addToDirectory(newSegment(2 * cells.length, stride), first);
+  /** Doubles or splits the full segment that `hash` selects. */
+  #grow(segment: Segment, hash: number): void {
+    const { cells, stride } = segment;
+    const firstIndex = (hash >>> SEGMENT_SHIFT) % stride;
+    const hasSegmentBitLeft = stride < segmentsMax;
+    if (cells.length >= cellsMax && hasSegmentBitLeft) {
+      this.#split(segment, firstIndex);
     } else {
-      if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
-      // Reuse the segment as one of the halves. Discarded memory from `allocStateMemory` triggers no garbage collection
-      // and would linger.
-      cells = cells.slice();
-      segment.cells.fill(0);
-      segment.size = 0;
-      segment.stride *= 2;
-      this.#addToDirectory({ cells: this.#pool.acquire(), size: 0, stride: segment.stride }, first + stride);
+      this.#addToDirectory(newSegment(2 * cells.length, stride), firstIndex);
+      this.#reinsert(cells);
     }
-    // The directory now points to empty segments, into which the old cells are inserted again.
+  }
+
+  /** Gives every second directory entry of the segment to a new one. */
+  #split(segment: Segment, firstIndex: number): void {
+    const oldStride = segment.stride;
+    if (oldStride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
+    // The segment is reused, because discarded memory from `allocStateMemory` triggers no garbage collection.
+    const oldCells = segment.cells.slice();
+    segment.cells.fill(0);
+    segment.size = 0;
+    segment.stride = 2 * oldStride;
+    this.#addToDirectory({ cells: this.#pool.acquire(), size: 0, stride: segment.stride }, firstIndex + oldStride);
+    this.#reinsert(oldCells);
+  }
+
+  #reinsert(cells: Int32Array): void {
     for (let at = 0; at < cells.length; at++) {
       const cell = cells[at] as number;
       if (cell === 0) continue;

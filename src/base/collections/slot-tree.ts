@@ -59,7 +59,7 @@ export class SlotTree {
   append(from: number, to: number): void {
     for (let slot = from; slot < to;) {
       slot += fillLast(this.#root, slot, to);
-      if (slot < to) this.#grow(this.#insert(this.#root, undefined, slot++));
+      if (slot < to) this.#grow(this.#appendLeaf(this.#root, slot++));
     }
   }
 
@@ -97,10 +97,8 @@ export class SlotTree {
     return (to === undefined ? this.size : this.#rank(to)) - this.#rank(from);
   }
 
-  /** If `key` is undefined, the slot starts a new last leaf. */
-  #insert(node: TreeNode, key: ByteString | undefined, slot: number): Split | undefined {
+  #insert(node: TreeNode, key: ByteString, slot: number): Split | undefined {
     if (node instanceof Leaf) {
-      if (key === undefined) return this.#newLeaf(slot);
       // For an absent key, the search returns the complement of the position at which it belongs.
       const at = ~node.searchForInsert(this.#keys, key);
       assert(at >= 0, 'slot-tree: a key must have only one slot');
@@ -112,18 +110,19 @@ export class SlotTree {
       node.split(right, at, slot);
       return { separator: this.#keys.keyAt(right.slots[0] as number), right };
     }
-    let at = key === undefined ? node.separators.length : childIndex(node.separators, key);
-    if (key !== undefined && this.#tryRebalance(node, at)) at = childIndex(node.separators, key);
-    const child = node.children[at] as TreeNode;
+    let at = childIndex(node.separators, key);
+    if (this.#tryRebalance(node, at)) at = childIndex(node.separators, key);
     node.size += 1;
-    const split = this.#insert(child, key, slot);
-    if (split === undefined) return undefined;
-    node.separators.splice(at, 0, split.separator);
-    node.children.splice(at + 1, 0, split.right);
-    return node.children.length > BRANCH_MAX ? splitBranch(node) : undefined;
+    return addChild(node, at, this.#insert(node.children[at] as TreeNode, key, slot));
   }
 
-  #newLeaf(slot: number): Split {
+  /** Starts a new last leaf with this slot. */
+  #appendLeaf(node: TreeNode, slot: number): Split | undefined {
+    if (node instanceof Branch) {
+      const last = node.children.length - 1;
+      node.size += 1;
+      return addChild(node, last, this.#appendLeaf(node.children[last] as TreeNode, slot));
+    }
     const right = new Leaf(this.#pool);
     right.append(slot, slot + 1);
     return { separator: this.#keys.keyAt(slot), right };
@@ -142,7 +141,7 @@ export class SlotTree {
     if (other === undefined) return false;
     const first = Math.min(at, other);
     const [left, right] = branch.children.slice(first, first + 2) as [Leaf, Leaf];
-    // Ascending keys are more common than descending ones, so fill the left leaf.
+    // Ascending keys are more common than descending ones, so fill a left sibling, but leave room for the new key.
     const leftSize = other < at ? Math.min(LEAF_MAX - 1, left.size + LEAF_MAX / 2) : (left.size + right.size) >>> 1;
     left.rebalance(right, leftSize);
     branch.separators[first] = this.#keys.keyAt(right.slots[0] as number);
@@ -182,7 +181,7 @@ export class SlotTree {
       for (let i = first; i < end; i++) if (!visit(slots[i] as number)) return false;
       return end === node.size;
     }
-    // Children between the first and the last lie wholly inside, and need no search.
+    // Inner children lie wholly inside the range, and get no bounds. The first key beyond `to` ends the loop.
     const first = childIndex(node.separators, from);
     const last = to === undefined ? node.children.length : Math.max(first, childIndex(node.separators, to));
     for (let i = first; i < node.children.length; i++) {
@@ -219,6 +218,14 @@ function fillLast(node: TreeNode, from: number, to: number): number {
   return count;
 }
 
+/** If child `at` has split, adds its right half. Returns the branch's own split if it is then too wide. */
+function addChild(branch: Branch, at: number, split: Split | undefined): Split | undefined {
+  if (split === undefined) return undefined;
+  branch.separators.splice(at, 0, split.separator);
+  branch.children.splice(at + 1, 0, split.right);
+  return branch.children.length > BRANCH_MAX ? splitBranch(branch) : undefined;
+}
+
 function splitBranch(branch: Branch): Split {
   const cut = branch.children.length >>> 1;
   const separator = branch.separators[cut - 1] as ByteString;
@@ -233,7 +240,7 @@ function splitBranch(branch: Branch): Split {
   return { separator, right };
 }
 
-/** Merges children `at` and `at + 1` if they fit into one node. An empty child always fits, so none remains. */
+/** Merges children `at` and `at + 1` if they fit into one node. An empty child always fits into a sibling. */
 function tryMerge(branch: Branch, at: number, pool: Int32ArrayPool): boolean {
   const left = branch.children[at] as TreeNode;
   const right = branch.children[at + 1] as TreeNode;
