@@ -61,7 +61,7 @@ export class Batch implements StreamSink {
   #timer: Timer | undefined;
   /** When results last arrived. */
   #progressMs = Number.NEGATIVE_INFINITY;
-  /** The calls whose abandonment cancelled the stream. `end` rejects them, since only it knows if they were sent. */
+  /** The calls whose abandonment cancelled the stream. That leads to `end`, which alone knows if they were sent. */
   #lastAbandoned: Abandonment | undefined;
 
   /** The calls must have the stream's metadata. */
@@ -133,13 +133,14 @@ export class Batch implements StreamSink {
     }
   }
 
-  /** A call times out at its deadline, or after `timeoutMs` without any result of its batch. */
+  /** A call times out at its deadline, or if its batch is silent, that is without any result, for `timeoutMs`. */
   #checkTimeouts(): void {
     const nowMs = this.#clock.monotonicMs();
     const expired: number[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [index, call] of this.#pending) {
-      const dueMs = Math.min(deadlineMs(call), Math.max(call.startMs, this.#progressMs) + call.options.timeoutMs);
+      const silentSinceMs = Math.max(call.startMs, this.#progressMs);
+      const dueMs = Math.min(deadlineMs(call), silentSinceMs + call.options.timeoutMs);
       if (dueMs <= nowMs) expired.push(index);
       else nextMs = Math.min(nextMs, dueMs);
     }

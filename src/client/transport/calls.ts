@@ -78,11 +78,6 @@ interface ActiveCall {
 
 /** How long to wait for a response to begin if another member is available. Its end may take the whole timeout. */
 const attemptMsMax = 3_000;
-/**
- * In an outage, the calls ahead have the same default timeout, and return their permits just before that of a waiting
- * call ends. So a call with that timeout is sent only if the wait has left it this share of its time.
- */
-const shareAfterWaitMin = 1 / 4;
 const backoffMsMin = 20;
 const backoffMsMax = 500;
 /** The capacity of each limiter. A call takes one unit, and another for each `bytesPerCall` of its request. */
@@ -103,7 +98,7 @@ export class Calls {
   readonly #balancer: Balancer;
   readonly #clock: Clock;
   readonly #tokens: Tokens | undefined;
-  readonly #context: { readonly clock: Clock; readonly timeoutMs: number; readonly closed: AbortSignal };
+  readonly #defaults: { readonly clock: Clock; readonly timeoutMs: number; readonly closed: AbortSignal };
   readonly #closed: AbortSignal;
   readonly #urgentLimiter: Limiter;
   readonly #writeLimiter: Limiter;
@@ -122,7 +117,7 @@ export class Calls {
     this.#balancer = balancer;
     this.#clock = clock;
     this.#tokens = tokens;
-    this.#context = { clock, timeoutMs, closed };
+    this.#defaults = { clock, timeoutMs, closed };
     this.#urgentLimiter = new Limiter(clock, callsInFlightMax);
     this.#writeLimiter = new Limiter(clock, callsInFlightMax);
     this.#reads = new ReadLimiter(clock, callsInFlightMax, bytesPerCall);
@@ -145,7 +140,7 @@ export class Calls {
     const body = wire.encode(request);
     const limiter = this.#limiterFor(plan);
     const weight = 1 + Math.floor(body.length / bytesPerCall);
-    const deadline = Deadline.of(this.#context, settings);
+    const deadline = Deadline.of(this.#defaults, settings);
     if (!limiter.tryAcquire(weight)) await this.waitForPermit(limiter, weight, deadline);
     // A batch is one stream, and gets one stream's share of the bandwidth. Large responses would queue up in it, and
     // the last would be late. So reads are not batched while their responses are large.
@@ -182,7 +177,8 @@ export class Calls {
   async waitForPermit(limiter: Limiter, weight: number, deadline: Deadline): Promise<void> {
     const neededMs = minimumToSendMs(deadline);
     const hasPermit = await limiter.wait(weight, deadline);
-    if (hasPermit && !this.#closed.aborted && deadline.timeoutMs >= neededMs) return;
+    const leftMs = deadline.timeoutMs;
+    if (hasPermit && !this.#closed.aborted && leftMs >= neededMs) return;
     if (hasPermit) limiter.release(weight, false);
     if (this.#closed.aborted) throw closedError('the client');
     if (deadline.signal?.aborted === true) throw cancelledError(deadline.signal);
@@ -296,6 +292,12 @@ export class Calls {
     return withFlags(this.classify(error), { mayHaveApplied });
   }
 }
+
+/**
+ * In an outage, a waiting call gets its permit when the calls ahead time out, which is just before it does so itself.
+ * If sent, it would end in doubt. So a call with the default timeout needs this share of its time after the wait.
+ */
+const shareAfterWaitMin = 1 / 4;
 
 /** The time that a call must still have after its wait for a permit, which begins now. With less, it fails unsent. */
 function minimumToSendMs({ isChosenByCaller, timeoutMs: leftMs }: Deadline): number {

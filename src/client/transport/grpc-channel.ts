@@ -344,7 +344,7 @@ class GrpcStream implements StreamCall {
       if (!this.#finished) message(bytes);
     });
     // The `status` event can fire while a paused stream still has unread messages, so success is reported on `end`,
-    // which follows them.
+    // which follows them. A failed stream emits `end` too, so the report is deferred to let `error` come first.
     call.on('end', () => setImmediate(() => finish(undefined)));
     call.on('error', (error) => finish(toCallFailure(error, tracker.maybeSent)));
     call.on('drain', () => this.#wakeWriters());

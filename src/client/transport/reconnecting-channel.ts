@@ -58,10 +58,11 @@ export class ReconnectingChannel implements Channel {
     const start = readClocks(systemClock);
     this.#rotation.replaceIfOutdated();
     const old = this.#connections.current;
-    const { isServing, slowMs } = old.isUsed
-      ? { isServing: checkUsed(old, timeoutMs, signal), slowMs: slowAttemptMs }
-      : { isServing: connectUnused(old, timeoutMs, signal).then(() => true), slowMs: slowFirstConnectMs };
-    const oldIfServing = isServing.then((serves) => (serves ? old : Promise.reject()));
+    const slowMs = old.isUsed ? slowAttemptMs : slowFirstConnectMs;
+    const probe = old.isUsed
+      ? checkUsed(old, timeoutMs, signal)
+      : connectUnused(old, timeoutMs, signal).then(() => true);
+    const oldIfServing = probe.then((serves) => (serves ? old : Promise.reject()));
     const opened: TrackedConnection[] = [];
     const attempts = this.#attempts(oldIfServing, opened, start.monotonicMs + timeoutMs, signal);
     const chosen = await race(systemClock, attempts, slowMs);
@@ -69,7 +70,7 @@ export class ReconnectingChannel implements Channel {
       if (connection === chosen) this.#connections.replace(old, connection);
       else this.#connections.discard(connection);
     }
-    if (chosen === undefined) await isServing;
+    if (chosen === undefined) await probe; // Throws if the old member has not responded.
     this.#verified = start;
   }
 
@@ -167,7 +168,10 @@ function connectUnused(connection: TrackedConnection, timeoutMs: number, signal?
   return connection.member.connect(timeoutMs, signal);
 }
 
-/** Resolves to whether the member serves, and rejects if it does not respond. A learner fails one check only. */
+/**
+ * Resolves to whether the member serves, and rejects if it does not respond. A learner passes health checks but rejects
+ * calls. It may be promoted at any time, so a rejected call counts against it in the next check only.
+ */
 async function checkUsed(connection: TrackedConnection, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
   const { member, reachedLearner } = connection;
   connection.reachedLearner = false;

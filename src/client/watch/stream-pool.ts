@@ -130,6 +130,7 @@ class WatchGroup {
     return this.#subscribers.size;
   }
 
+  /** The requests that a new watch would wait for. Without a stream, every watch is still to be created. */
   get backlog(): number {
     return this.#stream?.backlog ?? this.size;
   }

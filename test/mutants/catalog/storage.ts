@@ -25,7 +25,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     id: 'M17',
     what: 'loading the backend does not attach keys to their leases',
-    edits: [edit('src/core/store/load/key-loader.ts', '      this.#lessor.attach(key, slot);\n', '')],
+    edits: [edit('src/core/store/load/key-loader.ts', '      this.#lessor.attach(keySlot, leaseSlot);\n', '')],
     caughtBy: ['D1', 'D3', 'L5', 'R11'],
     searches: ['sim:usual'],
   },

@@ -62,7 +62,7 @@ export class WatchHub {
   delivered = 0;
   /** The number of registered watchers that are unsynced. */
   unsyncedCount = 0;
-  /** Set while `advanceInSteps` wakes watchers. A watcher may then be unsynced although its owner has not been told. */
+  /** Set while `advanceInSteps` wakes watchers. An owner may not know of its events yet, so it reports no progress. */
   waking = false;
   /**
    * The revision that `advanceInSteps` will reach, while it is matching. A watcher that is added then has missed a part
@@ -188,8 +188,8 @@ export class WatchHub {
     this.#matchingTo = to;
     for (let revision = this.#history.roundUp(from); revision <= to; revision = this.#history.roundUp(revision + 1)) {
       const changes = this.#history.versionsAt(revision);
-      for (let at = 0; at < changes.length; at++) {
-        this.#match(changes.at(at) as KeyVersion, revision, at, matched);
+      for (let index = 0; index < changes.length; index++) {
+        this.#match(changes.at(index) as KeyVersion, revision, index, matched);
         if (pauses.due()) yield;
       }
     }
@@ -206,11 +206,11 @@ export class WatchHub {
   }
 
   /** A watcher joins `matched` at its first match. */
-  #match(change: KeyVersion, revision: number, at: number, matched: Watcher[]): void {
+  #match(change: KeyVersion, revision: number, changeIndex: number, matched: Watcher[]): void {
     const type = isTombstone(change) ? 'delete' : 'put';
     this.#ranges.forEach(change.key, (watcher) => {
       if (revision < watcher.nextRevision || !watcher.wants(type)) return;
-      if (watcher.noteMatch(revision, at)) matched.push(watcher);
+      if (watcher.noteMatch(revision, changeIndex)) matched.push(watcher);
     });
   }
 
@@ -222,12 +222,13 @@ export class WatchHub {
     if (hasNewGap) for (const each of this.#watchers.values()) if (this.#startsInGap(each, from)) woken.push(each);
     for (const watcher of woken) this.#unsync(watcher, to);
     for (const watcher of matched) {
+      // This also resets the notes, which a skipped watcher needs too. One added during the matching may have pulled.
       const firstMatch = watcher.takeFirstMatch();
       const hasPulledMatches = watcher.nextRevision > watcher.lastMatch;
       if (watcher.cancelled || hasPulledMatches) continue;
       if (!watcher.isUnsynced) {
         watcher.nextRevision = firstMatch;
-        watcher.keepSpan(firstMatch);
+        watcher.keepMatchIndexes(firstMatch);
         woken.push(watcher);
       }
       this.#unsync(watcher, watcher.lastMatch);
@@ -310,7 +311,7 @@ export class WatchHub {
   #rereadFrom(from: number): void {
     const woken: Watcher[] = [];
     for (const watcher of this.#watchers.values()) {
-      watcher.clearSpan();
+      watcher.clearMatchIndexes();
       if (watcher.isUnsynced) {
         watcher.lastRevision = this.#revision;
         continue;

@@ -89,7 +89,7 @@ export class Watcher {
   }
 
   /** Keeps the noted index range of the first match for `matchSpan`. */
-  keepSpan(firstMatch: number): void {
+  keepMatchIndexes(firstMatch: number): void {
     this.#span = { revision: firstMatch, from: this.#matchFrom, to: this.#matchTo };
   }
 
@@ -100,7 +100,7 @@ export class Watcher {
   }
 
   /** Called when the history is replaced, because the new one may index its changes differently. */
-  clearSpan(): void {
+  clearMatchIndexes(): void {
     this.#span = noSpan;
   }
 

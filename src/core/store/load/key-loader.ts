@@ -34,8 +34,8 @@ const workPerVersion = 1 / 2;
 const workPerKeyByte = 1 / 512;
 /** Each version ends at most one key, and the last step also ends the last key. */
 const keysPerStepMax = workPerStep / workPerVersion + 1;
-/** `visitInSteps` counts this many appends to the history as one item, and fewer before V8 has compiled the code. */
-const changesPerItem = 32;
+/** Appends per item of `visitInSteps`. The first are slow until V8 has compiled them, and would overrun a step. */
+const warmChangesPerItem = 32;
 const coldChangesPerItem = 4;
 const NO_ADDRESS: VersionAddress = 0;
 
@@ -98,7 +98,8 @@ export class KeyLoader {
     if (first === addresses.length) return true;
     const address = addresses[first] as VersionAddress;
     const change = this.#loaded.blocks.at(address);
-    // The run has no hole from its first change on, and that change continues the previous run.
+    // The run must have no hole from its first change on. Only the history can tell if that change continues the
+    // previous run and starts a revision, so it is appended alone.
     if (run.contiguousFrom > first || !this.#history.isNext(change, change.keyLength)) return false;
     this.#history.append(change, change.keyLength, address);
     yield* visitInSteps(
@@ -107,7 +108,7 @@ export class KeyLoader {
       (from, to) => this.#history.restore(run, from, to),
       this.#changesPerItem,
     );
-    this.#changesPerItem = changesPerItem;
+    this.#changesPerItem = warmChangesPerItem;
     return true;
   }
 
@@ -158,7 +159,7 @@ export class KeyLoader {
       if (!isValid) return false;
       if (previous !== NO_ADDRESS) this.#endKey();
     }
-    // The version was copied into its block before its slot was known.
+    // Its key is now the current one, which gets the next slot. That was unknown when the version was copied.
     block.words[word + headerWords.slot] = this.#batch.nextSlot;
     this.#newest = address;
     return true;
@@ -190,16 +191,16 @@ export class KeyLoader {
 
   /** Attaches keys to their leases. Returns false if a lease does not exist. */
   #attach(leased: readonly KeySlot[]): boolean {
-    for (const key of leased) {
-      const slot = this.#lessor.slotOf(this.#index.keys.newest(key).lease);
-      if (slot === NO_SLOT) return false;
-      this.#lessor.attach(key, slot);
+    for (const keySlot of leased) {
+      const leaseSlot = this.#lessor.slotOf(this.#index.keys.newest(keySlot).lease);
+      if (leaseSlot === NO_SLOT) return false;
+      this.#lessor.attach(keySlot, leaseSlot);
     }
     return true;
   }
 }
 
-/** Whether the version is the put that created its key, which is always consistent as the first version. */
+/** A put without stored counters has created its key, and is always consistent as the key's first version. */
 function isFirstPut(flags: number): boolean {
   return (flags & (FLAG.counters | FLAG.deletion)) === 0;
 }

@@ -60,7 +60,7 @@ export class Compaction {
     return this.#position !== undefined && isBefore(this.#position, compacted) ? this.#position : compacted;
   }
 
-  /** Whether all versions made obsolete by a compaction at `revision` are gone. */
+  /** Whether all versions made obsolete by a compaction at `revision`, which must have been applied, are gone. */
   isSwept(revision: number): boolean {
     return this.#position === undefined || this.#position.revision > revision;
   }
@@ -78,7 +78,7 @@ export class Compaction {
     const oldStart = this.start;
     revisions.compact(history.roundUp(revision));
     history.onCompacted();
-    // If a new store has begun with a skip, `oldStart` is (`FIRST_REVISION`, 0), which lies in that gap.
+    // `oldStart` lies in a gap only if the store has begun with one. Its `sub` is then 0, and also valid after the gap.
     this.#moveTo({ revision: history.roundUp(oldStart.revision), sub: oldStart.sub });
     return undefined;
   }
@@ -140,13 +140,13 @@ export class Compaction {
     return revisions.current;
   }
 
-  /** Ends the sweep, and restarts the history at the revision of a `bump` command, which has swept every change. */
+  /** A `Bump` command compacts and sweeps all history at once. This ends its sweep, and restarts the history. */
   restartAfterBump(): void {
     this.#position = undefined;
     this.#kv.history.restart(this.start);
   }
 
-  /** Restores the position before the history is loaded from `start` on. Returns false if no sweep can be there. */
+  /** Restores the position before the history is loaded from `start` on. Returns false if it is out of range. */
   restore(position: Position | undefined): boolean {
     if (position !== undefined && (position.revision < FIRST_REVISION || this.#isPastEnd(position))) return false;
     this.#position = position;

@@ -60,12 +60,12 @@ export function selectRange(kv: KvStore, range: Range, revision: number): Steps<
   return scanRange(kv, range, interval, revision, count);
 }
 
-/** Reads the range page by page. If the `count` of its keys is known, it stops once the collector needs no more. */
+/** Reads the range page by page. The result must count all keys, so it stops early only if their `count` is known. */
 function* scanRange(kv: KvStore, range: Range, interval: Interval, revision: number, count?: number): Steps<Selection> {
   if (count === 0) return onlyCount(0);
   const collector = createCollector(range);
-  const needsFewKeys = Number.isFinite(collector.remaining);
-  if (needsFewKeys) count ??= yield* countByUndoing(kv, interval, revision);
+  const canStopEarly = Number.isFinite(collector.remaining);
+  if (canStopEarly) count ??= yield* countByUndoing(kv, interval, revision);
   const hasFilters = isFiltered(range);
   let scannedCount = 0;
   for (let rest: Interval | undefined = interval; rest !== undefined;) {
@@ -120,7 +120,7 @@ function* selectCount(kv: KvStore, interval: Interval, revision: number): Steps<
 function* countByUndoing(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
   const { index, history, keysPerStep } = kv;
   const { hasPendingChanges } = history.revisions;
-  // `changesAfter` fixes its last revision in this same step, so writes during the pauses affect neither.
+  // The count and the changes to undo both end at the current revision, so writes during the pauses do not matter.
   let count = index.countLive(interval);
   if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
   const pauses = new PauseCounter(keysPerStep);
@@ -194,7 +194,7 @@ function* selectFromQueue(
   const { queues } = kv.index;
   if (queues.get(interval.from) === undefined && count <= queues.keysMax) {
     const all: Range = { ...defaultRange(range.key, range.rangeEnd), sortOrder: 'ascend', sortTarget: 'create' };
-    // The scan at the end of this function may need versions that a sweep would remove.
+    // A scan lets sweeps continue while it sorts. This one must not, because the fallback below reads `revision` again.
     const { versions } = yield* blockingSweeps(scanRange(kv, all, interval, revision, count));
     yield* cacheQueue(kv, interval, versions, revision);
   }

@@ -25,7 +25,7 @@ import type { RejectionReason, TxnOpResult, TxnResult } from '../commands/outcom
 import type { DeclaredLeases } from '../leases.ts';
 import { covers, type Interval, type Page, requestInterval } from './key-index.ts';
 import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
-import type { KeyVersion } from './memory/key-version.ts';
+import { isTombstone, type KeyVersion } from './memory/key-version.ts';
 import { checkResponseSize, checkTxnRange, readChecked } from './reads.ts';
 import { LATEST_REVISION } from './revision.ts';
 
@@ -65,8 +65,9 @@ function trySinglePut(
   const lookup = kv.index.seek(put.key);
   for (const compare of compares) {
     if (compare.rangeEnd.length > 0) return undefined;
-    const newest = compare.key === put.key ? lookup.newest : kv.index.newest(compare.key);
-    if (!satisfies(compare, newest?.version === 0 ? undefined : newest)) return undefined;
+    const canReuseLookup = compare.key === put.key;
+    const newest = canReuseLookup ? lookup.newest : kv.index.newest(compare.key);
+    if (!satisfies(compare, newest !== undefined && isTombstone(newest) ? undefined : newest)) return undefined;
   }
   const reason = checkOp(kv, put, [], leases);
   if (reason !== undefined) return rejectWith(reason);
@@ -96,10 +97,10 @@ function isRange(op: TxnOp): boolean {
 }
 
 /**
- * Work is counted in small puts, to decide when to pause. A range over several keys is charged the worst case of
- * finding a lock's oldest key.
+ * Work is counted in small puts. `index.work` decides the pauses between commands, and `#pauses` those within this txn.
+ * The former charges a range over several keys the worst case of finding a lock's oldest key.
  */
-const rangeWork = 48;
+const rangeIndexWork = 48;
 /** The work charged for selecting or validating an operation, and for checking it against one earlier delete. */
 const checkWork = 1 / 8;
 const workPerDeletedRange = 1 / 512;
@@ -220,7 +221,7 @@ class TxnExecutor {
       case 'deleteRange':
         return this.#kv.deleteRange(op);
       case 'range':
-        this.#kv.index.work += op.rangeEnd.length === 0 ? 1 : rangeWork;
+        this.#kv.index.work += op.rangeEnd.length === 0 ? 1 : rangeIndexWork;
         return readChecked(this.#kv, op, this.#readRevision);
       default:
         return unreachable(op);

@@ -10,7 +10,8 @@
  * - `DeferredVersions` only refers to versions in memory. It takes the new versions once the queue is very long.
  *   Its list keeps their blocks alive, so they stay readable even if a sweep removes them from the store.
  *
- * No part has checksums. They are added later, to a whole pack, or to a single record by `UnsealedRecord`.
+ * A record's size includes `CRC_BYTES` for its checksum, which are only reserved here and are never hashed. Checksums
+ * are added later, to a whole pack, or to a single record by `UnsealedRecord`.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../../base/binary/buffer-view.ts';
@@ -159,7 +160,7 @@ export class WriteQueue {
     this.#remove(this.#encodeToScratch(version, size), VERSION_KEY_BYTES, size, removedSum);
   }
 
-  /** Queues a complete record and adds it to the sum. `previous` is the record that it overwrites, if any. */
+  /** Queues an encoded record and adds it to the sum. `previous` is the record that it overwrites, if any. */
   putRecord(record: RawRecord, previous?: RawRecord): void {
     if (previous !== undefined) this.sum.subtract(previous.bytes, 0, hashedLength(previous));
     this.#ensureChunk(record.bytes.length).addRecord(record);
@@ -167,7 +168,7 @@ export class WriteQueue {
     this.addToSum(record);
   }
 
-  /** Queues the deletion of a complete record and subtracts it from the sum. */
+  /** Queues the deletion of an encoded record and subtracts it from the sum. */
   removeRecord({ bytes, keyLength }: RawRecord): void {
     const discardedSum = new RecordSum();
     this.#remove(new BufferView(bytes), keyLength, bytes.length, discardedSum);
@@ -190,23 +191,23 @@ export class WriteQueue {
     return drained;
   }
 
-  #remove(record: BufferView, keyLength: number, length: number, removedSum: RecordSum): void {
-    this.sum.moveTo(removedSum, record.bytes, 0, length - CRC_BYTES, record.view);
-    this.#ensureChunk(keyLength).addDeletion(record, keyLength, length);
+  #remove(record: BufferView, keyLength: number, size: number, removedSum: RecordSum): void {
+    this.sum.moveTo(removedSum, record.bytes, 0, size - CRC_BYTES, record.view);
+    this.#ensureChunk(keyLength).addDeletion(record, keyLength, size);
     this.#pendingBytes += keyLength;
   }
 
-  #encodeToScratch(version: KeyVersion, length: number): BufferView {
-    this.#scratch = ensureCapacity(this.#scratch, length);
+  #encodeToScratch(version: KeyVersion, size: number): BufferView {
+    this.#scratch = ensureCapacity(this.#scratch, size);
     writeVersionRecord(this.#scratch, 0, version);
     return this.#scratch;
   }
 
-  #ensureChunk(length: number): Chunk {
+  #ensureChunk(size: number): Chunk {
     const last = this.#parts.at(-1);
-    if (last instanceof Chunk && last.hasSpace(length)) return last;
+    if (last instanceof Chunk && last.hasSpace(size)) return last;
     const chunk = new Chunk(
-      (length <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, length)),
+      (size <= CHUNK_BYTES ? this.#spare.pop() : undefined) ?? Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, size)),
     );
     this.#parts.push(chunk);
     return chunk;
