@@ -19,6 +19,7 @@ import { encodeMembership } from '../../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../../core/raft/entry.ts';
 import { skippedRevisionMax } from '../../core/store/mvcc/revision.ts';
 import type { User } from '../../core/store/records/auth-record.ts';
+import { errorCode } from '../../platform/error-code.ts';
 import { removePath } from '../../platform/files.ts';
 import { parseTeamUser } from '../../proto/team.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
@@ -76,8 +77,12 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
   }
 }
 
-function formatError(error: unknown, { source }: RestoreOptions): string {
+function formatError(error: unknown, { source, config }: RestoreOptions): string {
   if (error instanceof EtcdFileError) return `${source} is damaged: ${error.message}; try another member or snapshot`;
+  // The source is only read, so a full disk is the target's.
+  if (isSyscallError(error) && ['ENOSPC', 'EDQUOT'].includes(errorCode(error))) {
+    return fileSystemError(resolve(config.dataDir), 'create a member in it', error).message;
+  }
   const cause = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
   if (cause instanceof RestoreError || cause instanceof DataDirError || cause instanceof StartupError) {
     return cause.message;
