@@ -127,20 +127,17 @@ async function fetchReport(
   lease: bigint,
   fromOrigin: Promise<Answer>,
 ): Promise<MemberReport> {
-  const isOwn = (answer: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
+  const isOwn = (answer?: Answer): boolean => typeof answer === 'object' && answer.json.header.member_id === member.id;
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const isAnswered = hasServedStatus && isOwn(await fromOrigin);
-  const asksDirectly = !isAnswered && url !== undefined;
-  const [preferred, fallback] = await Promise.all([
-    asksDirectly ? askMember(lease, new URL(url).origin) : fromOrigin,
-    fromOrigin,
-  ]);
+  const needsDirect = !(hasServedStatus && isOwn(await fromOrigin));
+  const fromMember = needsDirect && url !== undefined ? askMember(lease, new URL(url).origin) : undefined;
+  const [direct, viaOrigin] = await Promise.all([fromMember, fromOrigin]);
   const identity = { id: BigInt(member.id), name: memberName(member) };
-  const own = [preferred, fallback].find(isOwn);
+  const own = [direct, viaOrigin].find(isOwn);
   if (typeof own === 'object') {
     return { ...identity, response: parseExplainResponse(own.json), receivedAtMs: own.receivedAtMs };
   }
-  if (preferred === 'unsupported') return { ...identity, failure: 'does not support this query' };
+  if ((direct ?? viaOrigin) === 'unsupported') return { ...identity, failure: 'does not support this query' };
   return { ...identity, failure: member.report ? 'is unreachable from this browser' : 'is not responding' };
 }
 

@@ -7,7 +7,10 @@
  * `LeaseTimeline`. The result has these facts, and the rows of text that describe them.
  *
  * The lock `NAME` is a queue of keys `NAME/LEASE`, of which the oldest hold it. A holder's *token* is its key's create
- * revision. An ordinary key counts as its own holder. Such a holder has `key === name`.
+ * revision. Three kinds of key are not a lock's, or may not be:
+ * - An ordinary key `NAME`, which counts as its own holder (`isOrdinaryKey`).
+ * - Data that is in the queue because it is named like a lock's key and was put again (`mayBeApplicationData`).
+ * - The `others` under `NAME/`, which are not in the queue.
  */
 
 import { type Suggestion, suggest } from '../../base/shell.ts';
@@ -90,10 +93,10 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
   | { readonly type: 'nothing' }
 );
 
-/** What a name stands for. `key` is set if it names one key of the queue. */
+/** What a name stands for. `namedKey` is set if it names one key of the queue. */
 type Subject<R extends MemberReport> =
   | { readonly type: 'lease'; readonly explanation: LeaseExplanation<R> }
-  | { readonly type: 'queue'; readonly queue: Queue; readonly key?: string }
+  | { readonly type: 'queue'; readonly queue: Queue; readonly namedKey?: string }
   | { readonly type: 'nothing'; readonly queue: Queue; readonly asLease: LeaseExplanation<R> | undefined };
 
 interface Options {
@@ -114,7 +117,7 @@ export async function explain<R extends MemberReport>(
     subject = await resolveName(name.slice(0, -1), sources, { isLock, pastMax });
   }
   if (subject.type === 'lease') return { ...subject, rows: subject.explanation.rows };
-  if (subject.type === 'queue') return await explainQueue(sources, subject.queue, subject.key);
+  if (subject.type === 'queue') return await explainQueue(sources, subject.queue, subject.namedKey);
   return { type: 'nothing', rows: notFoundRows(subject.queue, subject.asLease) };
 }
 
@@ -132,9 +135,10 @@ async function resolveName<R extends MemberReport>(
   // 2. One key of a lock, such as `invoice/694d77aa9e38260f`. It is named after its lease.
   const queue = await readQueue(sources, name, pastMax);
   const holders = [...queue.history.past, ...queue.history.present];
-  if (holders.some(({ key, lease }) => key === name && parseLockKey(key, lease) !== undefined)) {
+  const namesKeyOfLock = holders.some(({ key, lease }) => key === name && parseLockKey(key, lease) !== undefined);
+  if (namesKeyOfLock) {
     const lockName = name.slice(0, name.lastIndexOf('/'));
-    return { type: 'queue', queue: await readQueue(sources, lockName, pastMax, name), key: name };
+    return { type: 'queue', queue: await readQueue(sources, lockName, pastMax, name), namedKey: name };
   }
 
   // 3. A lock or an ordinary key, such as `invoice`.
@@ -174,21 +178,22 @@ async function readQueue(
 interface ExplainedQueue<R extends MemberReport = MemberReport> {
   readonly name: string;
   readonly history: TimedHistory;
+  /** The holders of `history`, each with its lease. */
   readonly past: readonly ExplainedHolder<R>[];
   readonly present: readonly ExplainedHolder<R>[];
   readonly job: Awaited<ReturnType<typeof readJob>>;
   readonly isLocal: boolean;
 }
 
-/** With `key`, the rows begin with that key's place in the queue. */
+/** With `namedKey`, the rows begin with that key's place in the queue. */
 async function explainQueue<R extends MemberReport>(
   sources: Sources<R>,
   queue: Queue,
-  key: string | undefined,
+  namedKey: string | undefined,
 ): Promise<ExplainResult<R>> {
   const explained = await fetchDetails(sources, queue);
   const { name, history, past, present, job, isLocal } = explained;
-  const heading: Row[] = key === undefined ? [] : [[key, describePlace(key, queue)]];
+  const heading: Row[] = namedKey === undefined ? [] : [[namedKey, describePlace(namedKey, queue)]];
   const rows = [...localCopyRows(queue.replayed), ...heading, ...queueRows(sources, explained)];
   return { type: 'key', name, job: job?.info, holders: [...past, ...present], waiting: history.waiting, isLocal, rows };
 }
@@ -246,7 +251,7 @@ function queueRows(sources: Sources<MemberReport>, queue: ExplainedQueue): reado
  * successor if it is run late or twice. A key that is no lock's gets no such advice.
  */
 function unlockRows(name: string, holder: Holder, isJob: boolean, advise: Suggest): readonly Row[] {
-  if (holder.key === name || mayBeApplicationData(name, holder)) return [];
+  if (isOrdinaryKey(name, holder) || mayBeApplicationData(name, holder)) return [];
   // A process starts no further run of a job while its callback is still running, even if that run has lost the lock.
   const effect = isJob
     ? 'ends this run, so that other instances go on; restart this one, which starts no run while it hangs'
@@ -268,7 +273,7 @@ function describePlace(key: string, { name, history: { past, present, waiting } 
 
 /** Summarizes a read lock or a semaphore. */
 function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
-  const holders = present.filter(({ key }) => key !== name);
+  const holders = present.filter((each) => !isOrdinaryKey(name, each));
   const { kind, capacity } = parseSuffix(holders[0]?.key.slice(name.length + 1) ?? '')?.mode ?? {};
   if (kind === 'semaphore') return [[name, `semaphore, ${holders.length} of ${capacity} permits held`]];
   return kind === 'shared'
@@ -276,9 +281,9 @@ function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
     : [];
 }
 
-function mayBeApplicationData(name: string, { key, lease }: Waiter): boolean {
-  return key !== name && mayBeData(key, lease);
-}
+const isOrdinaryKey = (name: string, { key }: Waiter): boolean => key === name;
+const mayBeApplicationData = (name: string, entry: Waiter): boolean =>
+  !isOrdinaryKey(name, entry) && mayBeData(entry.key, entry.lease);
 
 /**
  * Names the first key of the queue that may be data. The advice to delete it needs a holder, because `unlock` ends no

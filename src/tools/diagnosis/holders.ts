@@ -129,22 +129,21 @@ export class HolderTracker {
   }
 
   /**
-   * A second put of a key can change whether it belongs to the queue (`parseLockKey`). For `NAME/694d77aa9e38260f`:
-   * - An election's leader that resumes puts it again with a new lease. It stays in the queue, and keeps its place.
-   * - A put without a lease takes it out of the queue.
-   * - If it was created with another lease, it is not in the queue, and a second put adds it.
+   * A new key is in the queue if it is named after its lease, as `NAME/694d77aa9e38260f` is. A key that is put again
+   * may have another lease, because an election's leader resumes that way (`parseLockKey` has the exact rule). So a
+   * second put can move a key into the queue, or out of it.
    */
   #putQueueKey(key: string, { lease, createRevision: token, modRevision, value }: KeyVersion, revision: bigint): void {
     const put = { key, lease, token, identity: decodeIdentity(value) };
     const wasRewritten = modRevision > token;
     const belongsToLongerName = key.lastIndexOf('/') > this.#name.length;
     const mode = belongsToLongerName ? undefined : parseLockKey(key, lease, wasRewritten);
-    const previous = this.#holders.get(key)?.holder;
+    const previousHold = this.#holders.get(key)?.holder;
     if (mode === undefined) {
-      if (!this.#others.has(key)) this.#deleteQueueKey(key, revision, 'replaced');
+      this.#leaveQueue(key, revision, 'replaced');
       this.#others.add(key);
-    } else if (previous !== undefined) {
-      this.#holders.set(key, { holder: this.#overwrite(previous, put, revision), mode });
+    } else if (previousHold !== undefined) {
+      this.#holders.set(key, { holder: this.#overwrite(previousHold, put, revision), mode });
     } else if (this.#others.has(key)) {
       this.#others.delete(key);
       this.#joinLate(put, mode, revision);
@@ -154,10 +153,15 @@ export class HolderTracker {
     }
   }
 
-  #deleteQueueKey(key: string, revision: bigint, cause: Holder['cause']): void {
+  #deleteQueueKey(key: string, revision: bigint, cause: DeletionCause | undefined): void {
+    this.#leaveQueue(key, revision, cause);
+    this.#others.delete(key);
+  }
+
+  #leaveQueue(key: string, revision: bigint, cause: Holder['cause']): void {
     const holder = this.#holders.get(key)?.holder;
     if (holder !== undefined) this.#endHold(holder, revision, cause);
-    for (const keys of [this.#holders, this.#waiters, this.#others]) keys.delete(key);
+    for (const keys of [this.#holders, this.#waiters]) keys.delete(key);
   }
 
   /** The lock's rule: waiters become holders in order, as far as the lock's mode allows. */

@@ -196,7 +196,7 @@ function collectBasics({ reports, received, responses }: Records): LeaseTimeline
     interruptions: [],
     freezes: [],
     missing: reports.flatMap(({ name, failure }) => (failure === undefined ? [] : [{ name, failure }])),
-    recordedMs: earliest(...responses.map(({ remembersMs }) => Number(remembersMs))) || undefined,
+    recordedMs: Math.max(0, ...responses.map(({ remembersMs }) => Number(remembersMs))) || undefined,
   };
 }
 

@@ -122,13 +122,12 @@ class Job {
    * only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
    */
   #startMaxHold(ms: number): () => void {
-    // This deletes the lock's key and aborts `held.signal`. Only the first reason for a loss is printed.
+    // This deletes the lock's key and aborts `held.signal`. The loss has been reported by then.
     const giveUpLock = (): void => this.#holder.held.exceedMaxHold(ms);
     let isExceeded = false;
     let timer = systemClock.after(ms, () => {
       isExceeded = true;
-      this.#update({ stop: 'lost' });
-      this.#reportLoss(async () => maxHoldReason(ms));
+      this.#stopAsLost(async () => maxHoldReason(ms));
       timer = systemClock.after(this.#state.graceMs + unkillableMs, giveUpLock);
     });
     return () => {
@@ -176,10 +175,7 @@ class Job {
         if (commandGotCtrlC) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
         else stop();
       }),
-      onAbort(this.#holder.held.signal, () => {
-        this.#update({ stop: 'lost' });
-        this.#reportLoss(() => lossReason(this.#holder));
-      }),
+      onAbort(this.#holder.held.signal, () => this.#stopAsLost(() => lossReason(this.#holder))),
     ];
     const failure = await ended;
     // The command's own cleanup is over, so after an interrupt the rest of its tree is stopped without that delay.
@@ -209,7 +205,7 @@ class Job {
   #onEvent({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
     if (type === 'expiring') {
-      // The lock is still held, so without this its history would show an ordinary release.
+      // The supervisor is already stopping the tree. The lock is still held, so its history would show a release.
       this.#holder.held.countEndAsLoss();
       this.#reportLoss(async () => notRenewedReason(this.#holder.session.lease));
     }
@@ -220,6 +216,12 @@ class Job {
     }
   }
 
+  #stopAsLost(reason: () => Promise<string>): void {
+    this.#update({ stop: 'lost' });
+    this.#reportLoss(reason);
+  }
+
+  /** Prints only the first reason. */
   #reportLoss(reason: () => Promise<string>): void {
     this.#loss ??= reason().then((text) => this.#print(`lock lost: ${text}; stopping the command`));
   }

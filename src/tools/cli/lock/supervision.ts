@@ -19,7 +19,7 @@ export interface JobState {
   readonly expiryGraceMs: number;
   /** Whether background processes may outlive a command that exits by itself. */
   readonly leaveBackground: boolean;
-  /** Why the tree must stop, if it must. */
+  /** Why the tree must stop, if it must. The reason matters only where there is no SIGTERM (`#duePhase`). */
   readonly stop?: 'interrupted' | 'lost';
   /**
    * Whether the command's own process is believed to have exited. It may still run, because this is also set when
@@ -67,7 +67,6 @@ export class Supervision {
   /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
   #scannedPids: readonly number[] = [];
-  /** The wait for the next step begins with the immediate, which then sets the timer. */
   #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -98,14 +97,9 @@ export class Supervision {
    * deadline really passes during a scan, SIGKILL is late, and only `killMarginMs` (deadline.ts) covers that delay.
    */
   #step(): void {
-    const phase = this.#phase;
     const due = this.#duePhase();
-    const isKillOverdue = phase.type === 'killing' && monotonicMs() - phase.sinceMs >= reportDelayMs;
-    if (due === 'killing' && phase.type !== 'killing' && msUntil(this.#state.deadline) <= 0) {
-      // At the deadline, the known processes cannot wait for a scan.
-      this.#enter(due);
-      this.#kill('killed');
-    }
+    const isKillOverdue = this.#phase.type === 'killing' && monotonicMs() - this.#phase.sinceMs >= reportDelayMs;
+    if (due === 'killing') this.#killKnownAtDeadline();
 
     const processes = this.#tree.scan();
     this.#scannedPids = processes.map(({ pid }) => pid);
@@ -115,7 +109,14 @@ export class Supervision {
     this.#finishOrScanAgain(this.#pidsToAwait(processes));
   }
 
-  /** Returns the phase that should apply now, which is usually the present one. */
+  /** At the deadline there is no time for a scan, so the first SIGKILL goes to the processes of the previous one. */
+  #killKnownAtDeadline(): void {
+    if (this.#phase.type === 'killing' || msUntil(this.#state.deadline) > 0) return;
+    this.#enter('killing');
+    this.#kill('killed');
+  }
+
+  /** Returns the phase that should apply now. Time ends only `running` and `terminating`. */
   #duePhase(): Phase['type'] {
     if (this.#msUntilNextPhase() > 0) return this.#phase.type;
     if (this.#phase.type === 'terminating' || msUntil(this.#state.deadline) <= 0) return 'killing';
@@ -171,9 +172,14 @@ export class Supervision {
     // While `running`, only the exit restarts the back-off, so `waitedMs` is the time since the exit.
     const hasBackground = this.#phase.type === 'running' && exited && !isEmpty;
     if (hasBackground && waitedMs >= reportDelayMs) this.#report('background', awaitedPids);
-    const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // A later deadline may have been sent during the scan, and not yet been received. A timer that is set here could
-    // fire before it is. An immediate runs after pending messages, so the delay is computed there.
+    this.#scheduleNextScan(isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2));
+  }
+
+  /**
+   * A later deadline may have been sent during the scan, and not yet been received. A timer that is set now could fire
+   * before it is. An immediate runs after pending messages, so the delay is computed there.
+   */
+  #scheduleNextScan(scanMs: number): void {
     this.#immediate = setImmediate(() => this.#stepAfter(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 
