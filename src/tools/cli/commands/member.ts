@@ -155,7 +155,8 @@ const replace: Command = {
     await context.call('memberRemove', { ID: old.ID }, 'once');
     await addMember(context, old.name, peerURLs, old.isLearner).catch((error: unknown) => {
       if (!(error instanceof LeaseError)) throw error;
-      const remedy = `unless member list shows a new member, run ${shell`member add ${old.name} --peer-urls=${peerURLs.join()}`}`;
+      const command = shell`member add ${old.name} --peer-urls=${peerURLs.join()}`;
+      const remedy = `unless member list shows a new member, run ${command}${old.isLearner ? ' --learner' : ''}`;
       throw generalError(`the old member is removed, but adding the new one failed (${formatError(error)}); ${remedy}`);
     });
   },
