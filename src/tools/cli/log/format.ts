@@ -276,7 +276,7 @@ function stampedLease(list: Tuple): readonly Part[] {
 }
 
 function leasePart(name: string, id: bigint): Part {
-  return { text: `${name}=${hex16(id)}`, json: { [name]: id } };
+  return { text: `${name}=${hex16(id)}`, json: { [toCamelCase(name)]: id } };
 }
 
 function memberPart(member: bigint): Part {
@@ -284,7 +284,7 @@ function memberPart(member: bigint): Part {
 }
 
 function durationPart(name: string, ms: number): Part {
-  return { text: `${name}=${formatDuration(ms)}`, json: { [`${name}Ms`]: ms } };
+  return { text: `${name}=${formatDuration(ms)}`, json: { [`${toCamelCase(name)}Ms`]: ms } };
 }
 
 function fieldPart(name: string, value: string | number | readonly string[]): Part {

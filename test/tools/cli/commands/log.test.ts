@@ -264,3 +264,11 @@ describe('the log', () => {
     expect((await runLeasectl(['__complete', 'log', '--l'])).out).toMatch(/^--last\t/);
   });
 });
+
+test('a field whose name has a hyphen gets a JSON key in camel case', () => {
+  const { json } = format(
+    { type: 'beginWait', locksMs: 2, leasedKeysMs: 1, isExact: true, timeMs: 1 },
+    { ...txn([], []), leases: [{ id: 5n, ttlMs: 1_000 }] },
+  );
+  expect(json).toMatchObject({ commands: [{ leasedKeysMs: 1 }, { leases: [{ newLease: 5n }] }] });
+});
