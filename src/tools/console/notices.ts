@@ -221,7 +221,7 @@ function summarize<Item>(
   const shown = items.slice(0, noticesPerKindMax - 1).map(toNotice);
   const noun = view === 'partitions' ? 'groups' : view;
   const rest: Notice = {
-    severity: (shown[0] as Notice).severity,
+    severity: items.slice(shown.length).some((item) => toNotice(item).severity === 'error') ? 'error' : 'warning',
     title: `More ${noun} are ${state}`,
     cause: `There are ${formatCount(items.length)} in all.`,
     link: { text: `Open the ${view}`, href: href(view) },
