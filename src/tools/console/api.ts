@@ -141,11 +141,12 @@ async function post(url: string, requests: readonly object[], timeoutMs: number,
 }
 
 /** The connection may break, or the timeout pass, after the headers have arrived. */
+function failBody(): never {
+  throw new ApiError(0, 'the member is not responding');
+}
+
 async function readJson<T>(response: Response): Promise<T> {
-  const body = await response.text().catch(() => {
-    throw new ApiError(0, 'the member is not responding');
-  });
-  return JSON.parse(body) as T;
+  return JSON.parse(await response.text().catch(failBody)) as T;
 }
 
 /** Sends a unary request. Throws an `ApiError` if it fails. */
@@ -178,9 +179,10 @@ export async function* callStream<T>(path: string, requests: readonly object[]):
   const { body } = await post(urlOf(currentOrigin(), path), requests, streamTimeoutMs);
   if (body === null) return;
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  const read = () => reader.read().catch(failBody);
   try {
     let rest = '';
-    for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    for (let part = await read(); !part.done; part = await read()) {
       const lines = (rest + part.value).split('\n');
       rest = lines.pop() ?? '';
       for (const line of lines) {
@@ -190,7 +192,8 @@ export async function* callStream<T>(path: string, requests: readonly object[]):
       }
     }
   } finally {
-    await reader.cancel();
+    // Cancelling a broken stream rejects with the browser's error, which would replace the `ApiError`.
+    await reader.cancel().catch(() => {});
   }
 }
 

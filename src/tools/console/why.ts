@@ -22,7 +22,7 @@ import {
 } from './api.ts';
 import { currentOrigin } from './failover.ts';
 import { decodeBase64, memberName } from './format.ts';
-import { encodeBase64, type JsonKey, parseKeyValue, prefixRange } from './keys.ts';
+import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 import { commandName, mayRead } from './scope.ts';
 
 /** Turns `agoMs` into `ago_ms`. */
@@ -189,7 +189,7 @@ async function readRange(range: object, revision: bigint): Promise<readonly Retu
 
 async function readValue(key: string, revision: bigint): Promise<Uint8Array | undefined> {
   // A member logs each read that it refuses, so a key that the user may not read is not requested.
-  if (!mayRead(prefixRange(key))) return undefined;
+  if (!mayRead({ key: new TextEncoder().encode(key), rangeEnd: new Uint8Array() })) return undefined;
   return (await readRange({ key: encodeBase64(key) }, revision))[0]?.value;
 }
 
