@@ -216,7 +216,8 @@ function addEnd(basics: LeaseTimeline, end: LeaseEnd, { reports, received, respo
   const outages = findOutages(responses, reports.length);
   const earliestAgoMs = findEarliestRenewal(end.agoMs, end.grantedMs, [...freezes, ...outages]);
   // A renewal before that time belongs to an earlier lease with the same ID.
-  const renewal = basics.renewal && isBefore(basics.renewal.agoMs, earliestAgoMs) ? undefined : basics.renewal;
+  const isOfEarlierLease = basics.renewal !== undefined && isBefore(basics.renewal.agoMs, earliestAgoMs);
+  const renewal = isOfEarlierLease ? undefined : basics.renewal;
   const renewedAgoMs = renewal?.agoMs ?? earliestAgoMs;
 
   const recent = findRecentInterval(renewedAgoMs, end.agoMs, renewal);
@@ -227,6 +228,7 @@ function addEnd(basics: LeaseTimeline, end: LeaseEnd, { reports, received, respo
     ...basics,
     end,
     renewal,
+    existedAgoMs: isOfEarlierLease ? 0 : basics.existedAgoMs,
     leaderChanges: findLeaderChanges(responses, recent, memberName),
     outages: outages.filter(isRecent),
     interruptions: ofRenewingMember ? findInterruptions(ofRenewingMember).filter(isRecent) : [],

@@ -431,3 +431,8 @@ test("a lock's name with a final slash is not read as a lease ID", async () => {
   };
   expect((await explain('ab/', sources, { isLock: true })).type).toBe('nothing');
 });
+
+test('the records of an earlier lease with the same ID do not show since when this one existed', () => {
+  const timeline = buildTimeline([report(1, stableLeader, { end: expired, renewals: renewed(80_000) })]);
+  expect(timeline).toMatchObject({ renewal: undefined, existedAgoMs: 0 });
+});
