@@ -241,7 +241,8 @@ function queueRows(sources: Sources<MemberReport>, queue: ExplainedQueue): reado
   const shown = past.slice(-pastShownMax).reverse();
   rows.push(...shown.flatMap(describe));
   const hiddenCount = history.pastCount - shown.length;
-  if (hiddenCount > 0) rows.push([name, `${hiddenCount} earlier holders are not shown`]);
+  const hidden = hiddenCount === 1 ? '1 earlier holder is' : `${hiddenCount} earlier holders are`;
+  if (hiddenCount > 0) rows.push([name, `${hidden} not shown`]);
   rows.push(...otherKeyRows(name, history.others, advise));
   return rows;
 }

@@ -256,3 +256,10 @@ test('a job whose only instance still hangs after an unlock names that instance'
   await cluster.advance('3m');
   expect(await show(cluster, 'hung')).toMatch(/overdue: .* restart \S+ pid \d+ if its lost run still hangs/);
 });
+
+test('a single former holder that is not shown is counted in the singular', async () => {
+  await using cluster = await TestCluster.start();
+  const client = cluster.client();
+  for (let count = 0; count < 4; count++) await cluster.until(async () => (await client.lock('invoice')).release());
+  expect(await show(cluster, 'invoice')).toContain('1 earlier holder is not shown');
+});
