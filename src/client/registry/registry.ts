@@ -128,30 +128,23 @@ export class Registry {
     onRemoved: FollowOptions['gone'],
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     try {
-      let yieldedRevision = view.revision;
-      const changes = view.changes({ signal });
-      let next = changes.next();
-      // `next` may reject while the consumer handles the first list. The loop below throws that error, so it is not
-      // unhandled.
-      next.catch(() => {});
+      const queue = view.subscribe(signal);
       yield this.#toInstances(service, view.entries());
-      for (;;) {
-        const change = await next;
-        if (change.done === true) return;
-        if (onRemoved !== undefined) this.#notifyRemoved(service, change.value, onRemoved);
-        // The view may be ahead of `changes`, so the list that was last yielded may already include this change.
-        if (view.revision !== yieldedRevision && this.#changesInstance(service, change.value)) {
-          yieldedRevision = view.revision;
-          yield this.#toInstances(service, view.entries());
+      while (await queue.untilUnread()) {
+        // The queue drops an unread put together with its key's deletion. If a list already showed that instance,
+        // nothing would report that it has gone. So all changes are taken before each list is made.
+        const changes = [...queue.take()].filter((change) => this.#affectsInstance(service, change));
+        if (onRemoved !== undefined) {
+          for (const change of changes) this.#notifyRemoved(service, change, onRemoved);
         }
-        next = changes.next();
+        if (changes.length > 0) yield this.#toInstances(service, view.entries());
       }
     } finally {
       view.close();
     }
   }
 
-  #changesInstance(service: string, { kv, prev }: Change): boolean {
+  #affectsInstance(service: string, { kv, prev }: Change): boolean {
     return [kv, prev].some((each) => each !== undefined && this.#toInstances(service, [each]).length > 0);
   }
 

@@ -38,18 +38,23 @@ export class ChangeQueue<T> {
     this.#wake?.();
   }
 
-  /** The next change; undefined at the end. For one reader only. */
-  async next(): Promise<Change<T> | undefined> {
-    for (;;) {
-      for (const [id, change] of this.#pending) {
-        this.#pending.delete(id);
-        return change;
-      }
+  /** Waits for an unread change. Resolves with false at the end. For one reader only. */
+  async untilUnread(): Promise<boolean> {
+    while (this.#pending.size === 0) {
       if (this.#ended?.error !== undefined) throw this.#ended.error;
-      if (this.#ended !== undefined) return undefined;
+      if (this.#ended !== undefined) return false;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
+    }
+    return true;
+  }
+
+  /** Takes the unread changes one by one, including those that are added meanwhile. */
+  *take(): Generator<Change<T>, void, undefined> {
+    for (const [id, change] of this.#pending) {
+      this.#pending.delete(id);
+      yield change;
     }
   }
 }

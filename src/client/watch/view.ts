@@ -111,16 +111,19 @@ export class View<T = Uint8Array> implements AsyncDisposable {
    * throws if the view fails. Close the iterator if you do not read it to the end.
    */
   changes({ signal }: { readonly signal?: AbortSignal } = {}): Stoppable<Change<T>> {
+    return stoppable(signal, (stop) => iterateChanges(this.subscribe(stop)));
+  }
+
+  /** @internal Queues the changes from this call on, until the signal aborts. */
+  subscribe(signal: AbortSignal): ChangeQueue<T> {
     const changes = new ChangeQueue<T>();
     this.#subscribers.add(changes);
     if (this.#closed) changes.end(this.#failure, 'keepUnread');
-    return stoppable(signal, (stop) => {
-      onAbort(stop, () => {
-        this.#subscribers.delete(changes);
-        changes.end(undefined, 'discardUnread');
-      });
-      return iterateChanges(changes);
+    onAbort(signal, () => {
+      this.#subscribers.delete(changes);
+      changes.end(undefined, 'discardUnread');
     });
+    return changes;
   }
 
   /** Stops updating the view. Its contents remain readable. */
@@ -185,5 +188,7 @@ checkMethods(View.prototype, [
 ]);
 
 async function* iterateChanges<T>(changes: ChangeQueue<T>): AsyncGenerator<Change<T>, void, undefined> {
-  for (let change = await changes.next(); change !== undefined; change = await changes.next()) yield change;
+  while (await changes.untilUnread()) {
+    for (const change of changes.take()) yield change;
+  }
 }

@@ -110,3 +110,26 @@ test('coalesces a thousand concurrent changes into a few lists', async () => {
     await seen.done;
   });
 });
+
+test('a slow loop learns that an instance of its last list has gone', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const registry = cluster.client().registry();
+  await cluster.until(async () => {
+    const gone = [];
+    const stop = new AbortController();
+    const lists = registry.watch('users', { signal: stop.signal, gone: ({ addr }) => gone.push(addr) });
+    const nextAddrs = async () => (await lists.next()).value?.map(({ addr }) => addr);
+    expect(await nextAddrs()).toEqual([]);
+    await registry.register('users', { addr: 'h:1' });
+    const second = await registry.register('users', { addr: 'h:2' });
+    await cluster.advance('1s');
+    expect(await nextAddrs()).toEqual(['h:1', 'h:2']);
+    await second.close();
+    await cluster.advance('1s');
+    const next = nextAddrs();
+    await cluster.advance('1s');
+    stop.abort();
+    expect(await next).toEqual(['h:1']);
+    expect(gone).toEqual(['h:2']);
+  });
+});
