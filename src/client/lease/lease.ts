@@ -259,7 +259,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     return { id, ttl: BigInt(Math.floor(ttlMs / 1_000)), ttlMs, sent: this.#tracked.sent ?? this.#tracked.since };
   }
 
-  /** @internal Stops the renewals of an idle session's lease (implicit-sessions.ts). Do not use it until `resume`. */
+  /** @internal Stops the renewals of an idle session's lease (idle-sessions.ts). Do not use it until `resume`. */
   suspend(): void {
     this.#parts.renewer.untrack(this.#tracked, this.#listener);
   }

@@ -73,7 +73,7 @@ export class RenewalStream {
       this.#call = undefined;
       if (end.reason === 'moved') continue;
       this.#listener.onBroken(call.inFlight.keys(), end.error);
-      // `streams` has recorded that the member lacks the method, so the next call uses etcd's protocol.
+      // `Streams` has recorded that the member lacks the method, so the next call uses etcd's protocol.
       if (end.reason === 'unsupported') continue;
       const [ttlMs, remainingMs] = [this.#listener.shortestTtlMs(), this.#listener.leastRemainingMs()];
       await sleep(clock, reconnectBackoffMs(this.#failures++, ttlMs, clock.random(), remainingMs), signal);

@@ -20,7 +20,7 @@ export interface SessionHandle {
   readonly session: Session;
   /** The client created the session, and can replace it. */
   readonly implicit: boolean;
-  /** Its lease was idle before, and may have been revoked unnoticed. If it was, `Locks` tries again with another. */
+  /** Its lease was idle before, and may have been revoked unnoticed. If so, `LockRequest` retries with another. */
   readonly isReused?: boolean;
   /** The first renewal after an idle time, if pending. `Candidate` awaits it before it holds. Never rejects. */
   readonly renewal?: Promise<void> | undefined;

@@ -84,7 +84,7 @@ export class Candidate {
   }
 
   /**
-   * Whether it reuses an idle lease (implicit-sessions.ts) that may have been revoked, and has put no key under it yet.
+   * Whether it reuses an idle lease (idle-sessions.ts) that may have been revoked, and has put no key under it yet.
    */
   get reliesOnIdleLease(): boolean {
     return this.#options.handle.isReused === true && !this.#key.isWritten;
