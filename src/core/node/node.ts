@@ -538,6 +538,7 @@ export class Node {
    * valid for one term's leader only, so they are dropped, even if this member leads the new term too.
    */
   #handleLeaderChange(nowMs: ActiveTime): void {
+    this.leaseHistory.observe(this.raft.leader, this.#clock);
     this.#demotePrimaryIfDeposed(nowMs);
     const hasChanged = this.#clients.redirectIfLeaderChanged(this.raft, nowMs);
     if (hasChanged || this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
@@ -545,8 +546,8 @@ export class Node {
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
   #demotePrimaryIfDeposed(nowMs: ActiveTime): void {
-    this.leaseHistory.observe(this.raft.leader, this.#clock);
-    this.#leaseResponder.sendUnavailable(this.#leaderTasks.demoteIfDeposed(), this.raft.term, nowMs);
+    const waiting = this.#leaderTasks.demoteIfDeposed();
+    if (waiting.length > 0) this.#leaseResponder.sendUnavailable(waiting, this.raft.term, nowMs);
   }
 
   /**

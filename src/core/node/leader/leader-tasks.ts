@@ -119,8 +119,9 @@ export class LeaderTasks {
   }
 
   #phase(): Phase {
-    if (this.primary.term === undefined) return 'unpromoted';
-    return this.primary.term === this.leaderTerm ? 'primary' : 'deposed';
+    const { term } = this.primary;
+    if (term === undefined) return 'unpromoted';
+    return term === this.leaderTerm ? 'primary' : 'deposed';
   }
 
   /**
@@ -160,7 +161,7 @@ export class LeaderTasks {
    */
   demoteIfDeposed(): readonly QueryKey[] {
     const waiting = this.#phase() === 'deposed' ? this.#demote() : [];
-    if (this.leaderTerm !== undefined) return waiting;
+    if (this.#unticketed.length === 0 || this.leaderTerm !== undefined) return waiting;
     return waiting.concat(this.#unticketed.splice(0).map(({ key }) => key));
   }
 

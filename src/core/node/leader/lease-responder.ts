@@ -29,7 +29,6 @@ export class LeaseResponder {
 
   /** Rejects queries so that they are retried, because leadership was lost before they were served. */
   sendUnavailable(keys: readonly QueryKey[], term: Term, nowMs: ActiveTime): void {
-    if (keys.length === 0) return;
     const batches: Batch[] = [];
     for (const key of keys) {
       if (key.member !== this.#member) batchFor(batches, key).responses.push({ seq: key.seq, type: 'unavailable' });

@@ -68,8 +68,9 @@ export class ClientRequests {
 
   /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its ticket. */
   requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
-    if (leaderTasks.leaderTerm !== undefined) {
-      for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs)) {
+    const { leaderTerm } = leaderTasks;
+    if (leaderTerm !== undefined) {
+      for (const query of this.leaseQueries.takeUnsent(leaderTerm, nowMs)) {
         leaderTasks.submitQuery(raft.id, this.#boot, query);
       }
     }
