@@ -30,9 +30,11 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
   }
   if (end.cause === 'revoked') return describeRevocation(end, timeline);
   const client = renewal && describeClient(renewal, timeline.reappearedAgoMs, formatTime);
-  const isClientCause = renewal && isLastRenewal(renewal, end, timeline) && couldHaveRenewed(end, timeline);
-  if (client !== undefined && isClientCause) return client;
   const circumstances = listCircumstances(end, timeline, formatTime).join('; ');
+  if (renewal !== undefined && client !== undefined && couldHaveRenewed(end, timeline)) {
+    if (isLastRenewal(renewal, end, timeline)) return client;
+    return `not certain: ${client}. But it may have moved to another member: ${circumstances}`;
+  }
   return `not known: ${circumstances}${client === undefined ? '' : `. Besides, ${client}`}`;
 }
 
@@ -66,10 +68,12 @@ function couldHaveRenewed(end: LeaseEnd, { interruptions, outages, leaderChanges
 function listCircumstances(end: LeaseEnd, timeline: LeaseTimeline, formatTime: TimeFormatter): readonly string[] {
   const { renewal, outages, interruptions, leaderChanges, missing } = timeline;
   const [outage, interruption] = [findLongest(outages), findLongest(interruptions)];
+  const wasDisrupted = !couldHaveRenewed(end, timeline);
   const circumstances = [
     renewal === undefined && 'no member has a record of its last renewal',
-    outage && `no responding member had a leader ${formatInterval(outage, formatTime)}`,
-    interruption &&
+    wasDisrupted && outage && `no responding member had a leader ${formatInterval(outage, formatTime)}`,
+    wasDisrupted &&
+      interruption &&
       lengthMs(interruption) > (outage === undefined ? 0 : lengthMs(outage)) + failoverMs &&
       `${renewal?.member}, which the client used, was cut off or paused ${formatInterval(interruption, formatTime)}`,
     ...missing.map((member) => `${member.name} ${describeMissing(member, formatTime)}`),
@@ -85,7 +89,8 @@ export function describeMissing(member: MissingMember, formatTime: TimeFormatter
 }
 
 export function formatInterval({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
-  return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
+  const [from, to] = [formatTime(fromAgoMs), formatTime(toAgoMs)];
+  return from === to ? `briefly at ${from}` : `from ${from} to ${to}`;
 }
 
 /** Whether the revocation came from the address of the last renewal. `revokedBy` may continue with a user. */

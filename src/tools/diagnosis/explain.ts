@@ -118,7 +118,9 @@ export async function explain<R extends MemberReport>(
   }
   if (subject.type === 'lease') return { ...subject, rows: subject.explanation.rows };
   if (subject.type === 'queue') return await explainQueue(sources, subject.queue, subject.namedKey);
-  return { type: 'nothing', rows: notFoundRows(subject.queue, subject.asLease) };
+  const command = (sources.suggest?.bind(sources) ?? suggest)('partitions', { name: subject.queue.name });
+  const advice: Row = ['  see', `${command} if it is a group of partitions`];
+  return { type: 'nothing', rows: [...notFoundRows(subject.queue, subject.asLease), advice] };
 }
 
 /** Returns the first meaning of the name that exists. */
@@ -243,7 +245,7 @@ function queueRows(sources: Sources<MemberReport>, queue: ExplainedQueue): reado
   const hiddenCount = history.pastCount - shown.length;
   const hidden = hiddenCount === 1 ? '1 earlier holder is' : `${hiddenCount} earlier holders are`;
   if (hiddenCount > 0) rows.push([name, `${hidden} not shown`]);
-  rows.push(...otherKeyRows(name, history.others, advise));
+  rows.push(...otherKeyRows(name, history, advise));
   return rows;
 }
 
@@ -304,12 +306,13 @@ function dataRows(name: string, { present, waiting }: HolderHistory, advise: Sug
 }
 
 /** Our locks ignore these keys, but those of etcd's Go client wait for every older key under `NAME/`. */
-function otherKeyRows(name: string, others: readonly string[], advise: Suggest): readonly Row[] {
+function otherKeyRows(name: string, { others, present }: HolderHistory, advise: Suggest): readonly Row[] {
   const [oldest] = others;
   if (oldest === undefined) return [];
   const keys = `${oldest}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
+  const warning = present.length > 0 ? "; only the locks and elections of etcd's Go client wait for these" : '';
   return [
-    [`${name}/`, `has other keys, for which only Go's mutex and election would wait: ${keys}`],
+    [`${name}/`, `has other keys, such as a service's instances, data or other locks: ${keys}${warning}`],
     ['  see', `${advise('locks', { name: `${name}/` })} for the locks among them`],
   ];
 }
@@ -326,7 +329,9 @@ function waiterRows(name: string, waiting: readonly TimedWaiter[], nowMs: number
 
 async function explainLease<R extends MemberReport>(sources: Sources<R>, lease: bigint): Promise<LeaseExplanation<R>> {
   const reports = await sources.fetchReports(lease);
-  const nowMs = sources.nowMs();
+  // A dead member delays the reports by seconds, in which a holder renews unseen. Its last renewal would then look
+  // overdue, so the lease is described as of the last response.
+  const nowMs = Math.max(0, ...reports.map(({ receivedAtMs = 0 }) => receivedAtMs)) || sources.nowMs();
   const formatTime: TimeFormatter = (agoMs) => formatTimestamp(nowMs - agoMs, nowMs);
   const timeline = buildTimeline(reports, nowMs);
   const conclusion = timeline.live === undefined ? inferCause(timeline, formatTime) : '';

@@ -7,6 +7,7 @@
  */
 
 import { lengthMs, totalMs } from './ages.ts';
+import { isRevokedByHolder } from './conclusion.ts';
 import type { TimedHolder } from './hold-times.ts';
 import type { Holder } from './holders.ts';
 import { failoverMs, type LeaseEnd, type LeaseTimeline, survivalMsMax } from './timeline.ts';
@@ -44,12 +45,13 @@ export function isLeaseRelevant(holder: TimedHolder, nowMs: number, timeline: Le
 /**
  * Whether a former holder may have died while it waited. The lock passes to the next key even if its process is dead,
  * so such a process held it without knowing. A later sign of life rules that out: a renewal, a reason that it wrote
- * to its key, or a deletion of its key that was not an `unlock`.
+ * to its key, a deletion of its key that was not an `unlock`, or its own revocation of its lease.
  */
 export function mayHaveBeenGone(holder: TimedHolder, nowMs: number, timeline: LeaseTimeline | undefined): boolean {
   const { hasWaited, acquiredAt, cause, identity: { lost, maxHoldMs, unlockedBy } = {} } = holder;
   if (!hasWaited || lost === true || maxHoldMs !== undefined) return false;
   if (cause === 'deleted' && unlockedBy === undefined) return false;
+  if (timeline !== undefined && isRevokedByHolder(timeline)) return false;
   const lastAliveAtMs = timeline && findLastAliveAtMs(timeline, nowMs);
   const wasAliveAsHolder = lastAliveAtMs !== undefined && acquiredAt !== undefined && lastAliveAtMs > acquiredAt.atMs;
   return !wasAliveAsHolder;

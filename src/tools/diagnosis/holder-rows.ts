@@ -65,7 +65,7 @@ function describePeriod(holder: ShownHolder, nowMs: number, timeline: LeaseTimel
   const hasExactTime = end !== undefined && !end.predatesRecords;
   const endedAt = hasExactTime ? { atMs: nowMs - end.agoMs, errorMs: 0 } : holder.endedAt;
   const until = endedAt === undefined ? `revision ${holder.toRevision}` : formatMoment(endedAt, nowMs);
-  const verb = mayHaveBeenGone(holder, nowMs, timeline) ? 'was next in line, and could hold it' : 'held it';
+  const verb = mayHaveBeenGone(holder, nowMs, timeline) ? 'held it, unless it had died while waiting,' : 'held it';
   return `${verb} from ${formatAcquisition(holder, nowMs)} to ${until}`;
 }
 

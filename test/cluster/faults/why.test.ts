@@ -31,13 +31,13 @@ test.skipIf(missing !== undefined)(
     const [stopped, cut, ended, leader] = JSON.parse(stdout) as readonly string[];
     // The leader fails meanwhile, which may also cost a client its short lease.
     expect(stopped).toMatch(
-      / cause +(not known: .* Besides, )?the client was paused: its host acknowledged a ping from n\d, but the process did not respond/,
+      / cause +(not known: .* Besides, |not certain: )?the client was paused: its host acknowledged a ping from n\d, but the process did not respond/,
     );
     expect(cut).toMatch(
-      / cause +(not known: .* Besides, )?the client was cut off: packets from n\d did not reach its host/,
+      / cause +(not known: .* Besides, |not certain: )?the client was cut off: packets from n\d did not reach its host/,
     );
     expect(ended).toMatch(
-      / cause +(not known: .* Besides, )?the client's connection to n\d had closed: its process ended/,
+      / cause +(not known: .* Besides, |not certain: )?the client's connection to n\d had closed: its process ended/,
     );
     expect(leader).toMatch(/ cause +not known: no member has a record of its last renewal;.* n\d is not responding/);
   },

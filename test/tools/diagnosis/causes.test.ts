@@ -11,7 +11,7 @@ const all = Object.keys(endings) as Ending[];
 
 /** Each sentence about a cause, with the endings of which it is true. Any other sentence fails the test. */
 const claims: readonly (readonly [RegExp, readonly Ending[]])[] = [
-  [/^not known: |for an unknown reason/, all],
+  [/^not (known|certain): |for an unknown reason/, all],
   [/when it exceeded its maximum hold time/, ['maxHold']],
   [/when \S+ pid \d+ unlocked it$/, ['unlock']],
   [/but had lost it before: an outage, a partition or a pause/, unrenewed],

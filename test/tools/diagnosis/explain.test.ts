@@ -92,7 +92,7 @@ test('does not guess what became of a client whose member has failed', () => {
   // The client may have moved on from this member to the one that has failed.
   const earlier = report(3, stableLeader, { end: expired, renewals: renewed(33_400, 'closed') });
   expect(conclude([dead(1), report(2, stableLeader, { end: expired }), earlier])).toMatch(
-    /^not known: n1 is not responding\. Besides, /,
+    /^not certain: the client's connection to n3 had closed.*: n1 is not responding$/,
   );
   // Here another member received the last renewal.
   const withRenewal = report(3, after, { end: expired, renewals: renewed(30_500, 'stopped') });
@@ -435,4 +435,23 @@ test("a lock's name with a final slash is not read as a lease ID", async () => {
 test('the records of an earlier lease with the same ID do not show since when this one existed', () => {
   const timeline = buildTimeline([report(1, stableLeader, { end: expired, renewals: renewed(80_000) })]);
   expect(timeline).toMatchObject({ renewal: undefined, existedAgoMs: 0 });
+});
+
+test('the wait for a dead member does not make the last renewal seem older than the remaining TTL shows', async () => {
+  const life = { grantedMs: 15_000n, leftMs: 12_800n, keyCount: 0n, key: new Uint8Array() };
+  const reports = [{ ...report(1, stableLeader, { life, renewals: renewed(2_200) }), receivedAtMs: 1_000 }, dead(2)];
+  const sources = { nowMs: () => 6_000, fetchReports: async () => reports, replay: () => Promise.reject() };
+  expect((await explain('ab', sources)).rows.join()).toMatch(/12\.8 s left of 15 s.*\(2\.2 s ago\)/);
+});
+
+test('a closed connection comes before the gap in the records, and a harmless election is left out', () => {
+  const election = [
+    [2, 90_000],
+    [0, 30_020],
+    [1, 30_000],
+  ] as const;
+  const survivor = report(1, election, { end: expired, renewals: renewed(33_400, 'closed') });
+  expect(conclude([survivor, report(2, [[1, 5_000]], { remembersMs: 5_000n })])).toMatch(
+    /^not certain: the client's connection to n1 had closed.* another member: n2 has no records from before its start at -5$/,
+  );
 });

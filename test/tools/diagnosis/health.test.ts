@@ -50,6 +50,10 @@ test.each([
   ]);
 });
 
+test('a member that is down gets no advice about its peer links', () => {
+  expect(healthFindings(membersWith(undefined, observes(1n, 'unreachable')))).toEqual([]);
+});
+
 test('healthy members, removed members and idle clients cause no finding', () => {
   const idle = { heaviestClients: [{ address: 'a:1', connections: 1n, streams: 1n }] };
   expect(healthFindings(membersWith(idle, observes(9n, 'unreachable'), undefined))).toEqual([]);

@@ -60,7 +60,7 @@ test('a candidate whose turn came while it was dead is not said to have led', as
   await cluster.advance('20s');
   const text = await show(cluster, 'lead');
   expect(text.match(/: held it from/g)).toHaveLength(1);
-  expect(text).toMatch(/was next in line, and could hold it .* when its lease expired/);
+  expect(text).toMatch(/held it, unless it had died while waiting, from .* when its lease expired/);
 });
 
 test.each([
@@ -262,4 +262,24 @@ test('a single former holder that is not shown is counted in the singular', asyn
   const client = cluster.client();
   for (let count = 0; count < 4; count++) await cluster.until(async () => (await client.lock('invoice')).release());
   expect(await show(cluster, 'invoice')).toContain('1 earlier holder is not shown');
+});
+
+test('a waiter that took over and then revoked its own lease has held the lock', async () => {
+  await using cluster = await startCluster(1);
+  const first = await cluster.until(cluster.client().lock('a'));
+  const successor = cluster.process().client();
+  const session = await cluster.until(successor.session({ ttl: '60s' }));
+  const acquired = successor.lock('a', { session });
+  await cluster.advance('3s');
+  await cluster.until(first.release());
+  await cluster.until(acquired);
+  await cluster.until(successor.revoke(session.id));
+  expect(await show(cluster, 'a')).toMatch(/^\S+ held it from .* when its own client revoked its lease$/m);
+});
+
+test('the name of a service or of a group of partitions gets advice that fits it', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  await cluster.until(cluster.client().registry().register('users', { addr: 'a:1' }));
+  expect(await show(cluster, 'users')).toMatch(/^users\/: .*a service's instances.*: users\/a:1$/m);
+  expect(await show(cluster, 'tenants')).toContain('"leasectl partitions tenants"');
 });

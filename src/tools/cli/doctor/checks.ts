@@ -101,14 +101,16 @@ interface MetricCheck {
   readonly check: string;
   readonly measure: (metrics: ParsedMetrics) => number | undefined;
   readonly max: number;
-  readonly format: (value: number, metrics: ParsedMetrics) => string;
+  readonly format: (value: number, metrics: ParsedMetrics, max: number) => string;
   readonly fix: string | ((worst: MemberStatus, connection: ConnectionFlags) => string);
 }
 
-const formatP99 = (seconds: number): string =>
-  Number.isFinite(seconds)
-    ? `p99 within ${formatDuration(Math.ceil(seconds * 1_000))}`
-    : 'p99 above the largest bucket';
+const formatSeconds = (seconds: number): string => formatDuration(Math.ceil(seconds * 1_000));
+const formatP99: MetricCheck['format'] = (seconds, _, max) => {
+  if (seconds <= max) return `p99 within ${formatSeconds(seconds)}`;
+  const p99 = Number.isFinite(seconds) ? `up to ${formatSeconds(seconds)}` : 'above the largest bucket';
+  return `too slow: p99 ${p99}, limit ${formatSeconds(max)}`;
+};
 const formatPercent = (ratio: number): string => `${Math.round(ratio * 100)} %`;
 const formatUsage = (ratio: number): string => `${formatPercent(ratio)} used`;
 const measureUsage = (used: string, limit: string) => (metrics: ParsedMetrics) => {
@@ -195,7 +197,9 @@ function checkMembers(members: readonly MemberStatus[], unreachable: readonly Un
 
 function describeFailure(member: UnreachableMember): string {
   if (isCatchingUp(member)) return `${member.name} accepts no login until it has caught up`;
-  return `${member.name} ${remedyForRefusal(member) === undefined ? 'is not responding' : 'refuses access'} (${member.error})`;
+  // The client that reports this was given only this member.
+  const error = member.error.replace('no member could be reached in time', 'timed out');
+  return `${member.name} ${remedyForRefusal(member) === undefined ? 'is not responding' : 'refuses access'} (${error})`;
 }
 
 /** Returns undefined unless the member has rejected the user's credentials. */
@@ -363,7 +367,7 @@ function checkMetric(
   });
   const [worst] = values.sort((a, b) => b.value - a.value);
   if (worst === undefined) return undefined;
-  const says = `${format(worst.value, worst.metrics)}${members.length > 1 ? ` (${worst.name})` : ''}`;
+  const says = `${format(worst.value, worst.metrics, max)}${members.length > 1 ? ` (${worst.name})` : ''}`;
   return finding(check, worst.value <= max, says, typeof fix === 'string' ? fix : fix(worst, connection));
 }
 
@@ -377,7 +381,9 @@ const clientsShown = 3;
  * prove health.
  */
 export function healthFindings(members: readonly Member[]): readonly Finding[] {
-  const problems = describeProblems(members);
+  // The peers of a member that is down cannot reach it either, but the remedy is that of the check `members`.
+  const isDown = (member: bigint): boolean => members.some(({ id, report }) => id === member && !report);
+  const problems = describeProblems(members).filter(({ topic, member }) => topic !== 'peer links' || !isDown(member));
   const found = Object.entries(problemRemedies).flatMap(([check, fix]) => {
     const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
     return texts.length === 0 ? [] : [{ check, ok: false, says: escapeGo(texts.join('; ')), fix }];

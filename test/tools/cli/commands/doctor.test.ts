@@ -133,6 +133,15 @@ test.each(['user name is empty', 'permission denied', 'authentication failed, in
   },
 );
 
+test('a failure says what failed, and names the limit', () => {
+  const dead = { name: 'n2', error: 'no member could be reached in time; no connection to n2:2379' };
+  const found = diagnose([member('n1', 'nodejs_eventloop_lag_p99_seconds 0.128')], [dead], nowSeconds);
+  expect(found.filter(({ ok }) => !ok).map(({ says }) => says)).toEqual([
+    '1 responding; n1 is the leader; n2 is not responding (timed out; no connection to n2:2379)',
+    'too slow: p99 up to 128ms, limit 50ms',
+  ]);
+});
+
 test('reports the wait after a recovery', () => {
   const found = diagnose([member('n1', 'leasehold_recovery_wait_seconds 41.5')], [], nowSeconds);
   const says = expect.stringContaining('locks wait for another 42 s');
