@@ -184,12 +184,12 @@ export function renewalOutwaitsTtl(seed: number): void {
   const member = seed % 2 === 0 ? leader : follower;
   cluster.putWithTtl('own', 1n);
   cluster.slowDown('all', 2 * ttlMs);
-  // The second branch is not taken. The next entry delays the renewal further, and gives the leader a turn in which to
-  // decide.
+  // The second branches are not taken. The renewal waits for both entries, and between them the leader has a turn in
+  // which to decide.
   for (const each of sim.members) each.diskStalledUntilMs = sim.nowMs + 100;
   cluster.send(txn([], [bulkDelete], [del('own')]));
   sim.run(20);
-  cluster.send(put('large', 'v'.repeat(20_000)));
+  cluster.send(txn([], [put('large', 'v'.repeat(20_000))], [del('own')]));
   sim.run(200);
   const first = sim.clients.call(0, member, renewal(1n), 60_000);
   sim.runUntil(() => first.outcome !== 'open', 3 * ttlMs);
