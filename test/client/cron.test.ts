@@ -24,16 +24,7 @@ const expressions = [
   ['0 */15 * * * *', () => true, true],
 ];
 
-test.each([
-  ['Europe/Berlin', '2027-03-28', '2027-10-31'],
-  ['America/New_York', '2027-03-14', '2027-11-07'],
-  // The changes are half an hour, at midnight, just before midnight, two hours, and a whole day.
-  ['Australia/Lord_Howe', '2027-04-04', '2027-10-03'],
-  ['America/Santiago', '2027-04-04', '2027-09-05'],
-  ['America/Nuuk', '2027-03-28', '2027-10-31'],
-  ['Antarctica/Troll', '2027-03-28', '2027-10-31'],
-  ['Pacific/Apia', '2011-09-24', '2011-12-30'],
-])('F14, V18: %s has each time once around %s and %s, from wherever the search starts', (zone, ...days) => {
+function expectEachTimeOnce(zone, ...days) {
   for (const [expression, matches, followsClocks] of expressions) {
     const cron = parse(expression, zone);
     for (const dateMs of days.map(Date.parse)) {
@@ -49,7 +40,21 @@ test.each([
       expect(found).toEqual(expected);
     }
   }
-});
+}
+
+const title = 'F14, V18: %s has each time once around %s and %s, from wherever the search starts';
+
+test.each([['Europe/Berlin', '2027-03-28', '2027-10-31']])(title, expectEachTimeOnce);
+
+test.each([
+  ['America/New_York', '2027-03-14', '2027-11-07'],
+  // The changes are half an hour, at midnight, just before midnight, two hours, and a whole day.
+  ['Australia/Lord_Howe', '2027-04-04', '2027-10-03'],
+  ['America/Santiago', '2027-04-04', '2027-09-05'],
+  ['America/Nuuk', '2027-03-28', '2027-10-31'],
+  ['Antarctica/Troll', '2027-03-28', '2027-10-31'],
+  ['Pacific/Apia', '2011-09-24', '2011-12-30'],
+])(title, { tags: ['slow'] }, expectEachTimeOnce);
 
 test.each([
   ['30 2 * * *', 'Europe/Berlin', '2027-03-27T12:00Z', ['2027-03-28T01:00', '2027-03-29T00:30']],
