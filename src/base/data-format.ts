@@ -27,7 +27,7 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
   { number: 7, release: '0.5.0', allows: 'removed names in the member list' },
   { number: 8, release: '0.6.0', allows: 'gaps in the history; the former cluster of a forced one' },
-  { number: 9, release: '0.7.0', allows: 'the wait after a recovery; the longest TTL of a lock' },
+  { number: 9, release: '0.7.0', allows: 'the wait after a recovery; the longest TTL of a lock; an added token key' },
 ];
 
 /** Required for membership changes. */
@@ -57,7 +57,7 @@ export const removedNamesDataFormat = 7;
 /** Required for the commands `skip` and `recover` (docs/decisions/0053), and after `--force-new-cluster`. */
 export const skipDataFormat = 8;
 
-/** Required for the commands of the wait after a recovery (docs/internals/recovery.md). */
+/** Required for the commands of the wait after a recovery (docs/internals/recovery.md), and for `addTokenKey`. */
 export const waitDataFormat = 9;
 
 /** The first byte of a log entry that holds commands. It names the newest feature that the entry uses. */

@@ -149,6 +149,9 @@ function dispatch(
       return { type: 'done', touched: 0 };
     case 'authChange':
       return applyAuthChange(users, kv, command);
+    case 'addTokenKey':
+      raiseFormat(scalars, waitDataFormat);
+      return users.addTokenKey(command.key);
     case 'raise':
       return { type: 'done', touched: Number(raiseFormat(scalars, command.format)) };
     case 'freeze':

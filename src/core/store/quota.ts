@@ -58,6 +58,7 @@ export function growthBytes(command: Command): number {
     case 'beginWait':
     case 'shortenWait':
     case 'recordLockTtl':
+    case 'addTokenKey':
     case 'freeze':
     case 'frozen':
       return 0;

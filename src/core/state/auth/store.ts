@@ -124,6 +124,13 @@ export class AuthStore extends SmallStore {
     }
   }
 
+  /** Sets the key to sign auth tokens, if authentication is enabled without one. */
+  addTokenKey(key: Uint8Array): DoneResult {
+    if (!this.enabled || this.#settings.tokenKey.length > 0) return ignored;
+    this.#putSettings({ ...this.#settings, tokenKey: Uint8Array.from(key) });
+    return done;
+  }
+
   allRecords(): RawRecord[] {
     const settings = this.#hasRecord ? [settingsRecord(this.#settings)] : [];
     return [...settings, ...[...this.#users.values()].map(userRecord), ...[...this.#roles.values()].map(roleRecord)];
@@ -144,8 +151,8 @@ export class AuthStore extends SmallStore {
   }
 
   #enable(tokenKey: Uint8Array): DoneResult | Rejection {
-    // A restored cluster may have authentication enabled but no key to sign auth tokens. Its first login proposes
-    // `enable` to set one.
+    // A restored cluster may have authentication enabled but no key to sign auth tokens. Logs of data format 8 and
+    // below add one with `enable`.
     if (this.enabled && this.#settings.tokenKey.length > 0) return ignored;
     const user = this.#users.get(root);
     if (user === undefined) return rejectWith('rootUserMissing');

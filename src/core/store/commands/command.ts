@@ -262,6 +262,14 @@ export interface RecordLockTtl {
   readonly type: 'recordLockTtl';
   readonly ttlMs: number;
 }
+/**
+ * Gives a restored cluster its key for auth tokens. Unlike the action `enable`, it has no effect while authentication
+ * is disabled, so it cannot undo an `auth disable` that commits first.
+ */
+export interface AddTokenKey {
+  readonly type: 'addTokenKey';
+  readonly key: Uint8Array;
+}
 
 export type Command =
   | Grant
@@ -286,7 +294,8 @@ export type Command =
   | Recover
   | BeginWait
   | ShortenWait
-  | RecordLockTtl;
+  | RecordLockTtl
+  | AddTokenKey;
 
 /** A command as stored in an entry. `Authorizer.proposalCaller` decides whether it has a `caller`. */
 export interface OriginatedCommand {

@@ -37,6 +37,7 @@ export const KIND = {
   beginWait: 25,
   shortenWait: 26,
   recordLockTtl: 27,
+  addTokenKey: 28,
 } as const;
 /**
  * These tags are followed by a caller and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
@@ -76,6 +77,7 @@ export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
   beginWait: { isInternal: true, isBlockedWhenCorrupt: false },
   shortenWait: { isInternal: true, isBlockedWhenCorrupt: false },
   recordLockTtl: { isInternal: true, isBlockedWhenCorrupt: false },
+  addTokenKey: { isInternal: true, isBlockedWhenCorrupt: false },
 };
 
 /** Returns the entry format that a command requires, given the first tag after its origin. */

@@ -167,6 +167,8 @@ function commandFields(command: Command): Tuple {
       return [int(command.leftMs)];
     case 'recordLockTtl':
       return [int(command.ttlMs)];
+    case 'addTokenKey':
+      return [command.key];
     case 'sweep':
       return [int(command.revision), int(command.sub)];
     case 'raise':
@@ -224,6 +226,8 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
       return { type: 'shortenWait', leftMs: fields.count() };
     case KIND.recordLockTtl:
       return { type: 'recordLockTtl', ttlMs: fields.count() };
+    case KIND.addTokenKey:
+      return { type: 'addTokenKey', key: fields.bytes() };
     case KIND.freeze:
       return { type: 'freeze', forMs: fields.int(), by: fields.text(), why: fields.text() };
     case KIND.frozen:

@@ -9,8 +9,7 @@
  */
 import { hash as digest, randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { authChange } from '../../../core/store/commands/auth-change.ts';
-import { type Caller, internalCaller } from '../../../core/store/commands/caller.ts';
+import type { Caller } from '../../../core/store/commands/caller.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import type { CallContext } from '../call-context.ts';
 import { fetchPeerReport } from '../cluster/look.ts';
@@ -176,8 +175,9 @@ export class Logins {
 
   /** Creates the replicated secret for simple tokens. AuthEnable normally does, but a restored cluster lacks it. */
   async #createTokenKey(ctx: CallContext): Promise<void> {
-    const command = authChange('enable', { secret: randomBytes(32) });
-    const outcome = await this.#member.propose(command, { ...ctx, caller: internalCaller });
+    // The command has no caller, because only then does its entry name the right data format.
+    const ownCtx = { signal: ctx.signal, timeoutMs: ctx.timeoutMs };
+    const outcome = await this.#member.propose({ type: 'addTokenKey', key: randomBytes(32) }, ownCtx);
     if (!outcome.ok) throw rejectionError(outcome.reason);
     await this.#member.barrier(ctx);
   }
@@ -187,8 +187,9 @@ export class Logins {
     const address = clientHost(ctx);
     if (this.#loginAddresses.size < loginAddressesMax) this.#loginAddresses.add(address);
     await (ctx.timeoutMs === undefined ? barrierThroughElection(this.#member, ctx) : this.#member.barrier(ctx));
+    const { enabled, tokenKey } = this.#member.state.users.settings;
+    if (enabled && tokenKey.length === 0) await this.#createTokenKey(ctx);
     if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
-    if (this.#member.state.users.settings.tokenKey.length === 0) await this.#createTokenKey(ctx);
     for (let attempt = 0; attempt < checksMax; attempt++) {
       const user = this.#member.state.users.user(name);
       const hash = user === undefined || user.withoutPassword ? emptyBytes : user.hash;

@@ -169,6 +169,9 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return commandPart('shorten-wait', durationPart('left', tuple.number()));
     case 27:
       return commandPart('record-lock-ttl', durationPart('ttl', tuple.number()));
+    case 28:
+      tuple.bytes(); // Skip the key that signs auth tokens.
+      return commandPart('add-token-key');
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
   }

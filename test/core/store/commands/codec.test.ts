@@ -131,6 +131,7 @@ const goldens: readonly [string, Command, string][] = [
   ],
   ['shortenWait', { type: 'shortenWait', leftMs: 300 }, '95cffedcba987654321003ce000111701acd012c'],
   ['recordLockTtl', { type: 'recordLockTtl', ttlMs: 60_000 }, '95cffedcba987654321003ce000111701bcdea60'],
+  ['addTokenKey', { type: 'addTokenKey', key: Uint8Array.of(1, 2) }, '95cffedcba987654321003ce000111701cc4020102'],
   ['freeze', { type: 'freeze', forMs: 5, by: 'a', why: 'b' }, '97cffedcba987654321003ce000111701305a161a162'],
   ['frozen', { type: 'frozen', beforeMs: 5, leftMs: 4 }, '96cffedcba987654321003ce00011170140504'],
 ];

@@ -54,6 +54,32 @@ async function authenticate(name: string, password = 'pw'): Promise<{ token: str
   return { token };
 }
 
+describe('the first login after a restore, which removes the token key,', () => {
+  beforeEach(() => {
+    change('disable');
+    change('enable');
+  });
+
+  test('creates a key that a simultaneous login keeps', async () => {
+    const tokens = await Promise.all([authenticate('ann'), authenticate('root')]);
+    expect(fixture.member.state.users.settings.tokenKey).toHaveLength(32);
+    const callers = tokens.map(({ token }) => logins.identifyCaller({ metadata: { get: () => token } }));
+    expect(callers).toMatchObject([{ user: 'ann' }, { user: 'root' }]);
+  });
+
+  test('does not undo an `auth disable` that commits before its key', async () => {
+    const { member } = fixture;
+    const propose = member.propose.bind(member);
+    vi.spyOn(member, 'propose').mockImplementationOnce((command, ctx) => {
+      change('disable');
+      return propose(command, ctx);
+    });
+    const outcome = await authenticate('ann').catch(({ text }) => text);
+    expect(member.state.users.enabled).toBe(false);
+    expect(outcome).toContain('authentication is not enabled');
+  });
+});
+
 describe('a watch', () => {
   const put = (key: string) => {
     const base = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };

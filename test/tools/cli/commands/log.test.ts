@@ -1,5 +1,6 @@
 import { open, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../../../src/base/binary/crc.ts';
 import { Prng } from '../../../../src/base/prng.ts';
@@ -271,4 +272,10 @@ test('a field whose name has a hyphen gets a JSON key in camel case', () => {
     { ...txn([], []), leases: [{ id: 5n, ttlMs: 1_000 }] },
   );
   expect(json).toMatchObject({ commands: [{ leasedKeysMs: 1 }, { leases: [{ newLease: 5n }] }] });
+});
+
+test('an added token key is not shown', () => {
+  const { text, json } = format({ type: 'addTokenKey', key: Buffer.from('secret') });
+  expect(text).toContain('add-token-key');
+  expect(inspect([text, json], { depth: null })).not.toMatch(/secret|73 65 63|Buffer|Uint8Array/);
 });
