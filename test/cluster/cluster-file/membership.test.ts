@@ -79,9 +79,13 @@ test('V15: a replacement resumes after the newcomer is killed at any time', asyn
   expect(Object.keys(await cluster.complete()).sort()).toEqual(['a', 'b', 'c']);
 });
 
-test('S14: a second machine with the name of a running or suspended member waits', async () => {
+test.each([
+  ['follower', 'a'],
+  ['leader', 'c'],
+])('S14: a second machine with the name of a running or suspended %s waits', async (_, leader) => {
   const cluster = await startCluster();
   const ids = await cluster.complete();
+  await until(() => cluster.leasectl('move-leader', leader).status === 0);
   const { c: address } = cluster.addresses;
   await cluster.assign('c');
   cluster.start('c', [], 'second');

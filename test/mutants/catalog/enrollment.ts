@@ -91,7 +91,7 @@ export const enrollmentMutants: readonly Mutant[] = [
     'CF10',
     'a member that is connected to a follower is replaced',
     ['S14'],
-    edit(newcomer, 'if (isConnected)', 'if (false)'),
+    edit(newcomer, 'if (wait !== undefined)', 'if (false)'),
   ),
   mutant(
     'CF11',

@@ -203,13 +203,14 @@ export class Newcomer {
   #claim(running: readonly RunningMember[]): Decision | undefined {
     const leaders = running.filter(({ cluster }) => cluster.isLeader);
     const [leader] = leaders;
-    if (leader === undefined) return undefined;
+    // The occupant may be the leader, at an address that this newcomer does not poll. The cluster is then healthy, and
+    // the newcomer must not report a lost majority.
+    if (leader === undefined) return findConnectedOccupant(running);
     if (leaders.some(({ cluster }) => cluster.id !== leader.cluster.id)) return { type: 'wait', cause: 'twoClusters' };
     const { occupant } = leader.cluster;
-    const urls = leader.membership.members.find(({ id }) => id === occupant)?.peerUrls ?? [];
-    const isConnected = running.some(({ cluster }) => cluster.occupant === occupant && cluster.isOccupantConnected);
     // A member that is connected to the occupant proves that it is alive, even if the leader cannot reach it.
-    if (isConnected) return { type: 'wait', cause: 'nameInUse', url: urls.join() };
+    const wait = findConnectedOccupant(running.filter(({ cluster }) => cluster.occupant === occupant));
+    if (wait !== undefined) return wait;
     return { type: 'claim', leaderUrl: leader.url, inquiry: { ...this.inquiry, type: 'claim', replaces: occupant } };
   }
 
@@ -251,6 +252,13 @@ export class Newcomer {
 /** Ends a founding in progress, so that the next one begins again with its first poll. */
 function withoutFounding(decision: Decision): PollResult {
   return { decision, founding: { phase: 'status' } };
+}
+
+function findConnectedOccupant(running: readonly RunningMember[]): Wait | undefined {
+  const connected = running.find(({ cluster }) => cluster.isOccupantConnected);
+  if (connected === undefined) return undefined;
+  const urls = connected.membership.members.find(({ id }) => id === connected.cluster.occupant)?.peerUrls ?? [];
+  return { type: 'wait', cause: 'nameInUse', url: urls.join() };
 }
 
 function runningMembers(answers: Answers): readonly RunningMember[] {
