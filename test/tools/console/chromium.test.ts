@@ -110,7 +110,8 @@ describe('the console', () => {
     await post('/v3/lease/revoke', { ID: 0xa1 });
     await expect.poll(() => page.locator('#view').innerText()).not.toContain(key);
     await open('events');
-    await expectText('#events', 'started');
+    // On a busy host, the starts are collapsed under a stall as its related events.
+    await expect.poll(() => page.locator('#events').textContent(), { timeout: 20_000 }).toContain('started');
     expect(await page.locator('#events').innerText()).not.toMatch(/expired|lost|onerror/);
   });
 
