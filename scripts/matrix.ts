@@ -3,6 +3,7 @@
  * floods the cluster.
  */
 import { rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { CommandLine } from '../cluster/command-line.ts';
 import { defaultProgram } from '../cluster/launcher/member-process.ts';
@@ -27,7 +28,7 @@ Needs Linux, root, Go, iproute2 and nftables.
   --via=ROUTE       what the sessions are given: endpoints (all three; the default), name (one DNS name) or haproxy.
                     The last two add ${libraryLeaseCount} leases of the Node.js client.
   --minutes=N       duration of each row (default: 8 to 30 s, and 30 minutes for "healthy")
-  --parallel=N      fault rows that run at a time (default 4); a row with a load always runs alone
+  --parallel=N      fault rows that run at a time (default: one per core, up to 4); a row with a load always runs alone
   --program=PATH    the leasehold.js to run (default: this build)
   --require-leader  gives the sessions a context made by clientv3.WithRequireLeader
   --keep-logs       keeps the logs of all rows in .cache/matrix, not only those of failing rows
@@ -57,7 +58,8 @@ async function readPlan(): Promise<Plan> {
   const { product, via = 'endpoints', minutes, program = defaultProgram } = Object.fromEntries(flags);
   const selected = selectRows(args);
   const seconds = minutes === undefined ? undefined : Math.round(60 * parseInRange('minutes', minutes, 0.1, 1_440));
-  const parallel = parseInRange('parallel', flags.get('parallel') ?? '4', 1, 8);
+  // Each row starts three members. With more rows than cores, they stall each other, and lose sessions without a fault.
+  const parallel = parseInRange('parallel', flags.get('parallel') ?? `${Math.min(4, availableParallelism())}`, 1, 8);
   const route = routes.find((name) => name === via);
   if (route === undefined) throw new Error(`--via must be one of ${routes.join(', ')}`);
   const missing = missingRequirement(route);
