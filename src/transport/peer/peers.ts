@@ -93,7 +93,7 @@ export class Peers implements PeersPort {
   readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
   readonly #links = new Map<MemberId, Link>();
-  /** The members to which `askIfOutdated` has a boot query in flight. */
+  /** The members to which `#onHandshakeFailed` has a boot query in flight. */
   readonly #queriedMembers = new Set<MemberId>();
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
@@ -338,18 +338,20 @@ export class Peers implements PeersPort {
   async #onHandshakeFailed({ member, url, membershipVersion }: Hello): Promise<void> {
     const isPeerNewer = membershipVersion > this.#context.local.info.membershipVersion;
     // The rejection of a boot query carries no proof, so asking is useless unless it is trusted without one.
-    if (isPeerNewer && this.#hasStarted() && trustsUnprovenRejection(this.#context)) {
-      await this.askIfOutdated(member, url);
-    }
+    const isUseful = isPeerNewer && this.#hasStarted() && trustsUnprovenRejection(this.#context);
+    if (!isUseful || this.#queriedMembers.has(member)) return;
+    this.#queriedMembers.add(member);
+    await this.askIfOutdated(member, url);
+    this.#queriedMembers.delete(member);
   }
 
-  /** Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. */
+  /**
+   * Sends a boot query, and reports a fatal rejection if that member knows this one to be removed or outdated. A sole
+   * voter serves once this resolves, so it never skips the query, even if another is in flight.
+   */
   async askIfOutdated(member: MemberId, url: string): Promise<void> {
-    if (this.#queriedMembers.has(member)) return;
-    this.#queriedMembers.add(member);
     const peer = new PeerEndpoints({ member, url, fixed: true }, this.#resolver);
     const result = await dial(this.#context, peer, bootQuery, this.#stop.signal);
-    this.#queriedMembers.delete(member);
     if (result.type === 'open') result.channel.destroy('not outdated');
     else if (result.type === 'rejected' && isFinalReason(result.rejection.reason, this.#context.local.boot)) {
       this.#onDialRejected(member, result);

@@ -155,3 +155,15 @@ test('close aborts the boot queries', async () => {
   await a.peers.close();
   expect(await decided).toBeUndefined();
 });
+
+test('S6: a member that asks whether it is outdated gets the verdict, even while another query is in flight', async () => {
+  const boots = new MemoryBoots();
+  boots.boots.set(1n, 3);
+  const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }], { boots });
+  const a = await TestMember.listening(1n, []);
+  b.peers.start(1);
+  a.peers.start(2);
+  void a.peers.askIfOutdated(2n, b.address.url);
+  await a.peers.askIfOutdated(2n, b.address.url);
+  expect(a.rejections).toContainEqual(expect.objectContaining({ rejectedSide: 'us', fatal: true }));
+});
