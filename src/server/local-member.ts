@@ -123,6 +123,7 @@ export class LocalMember implements Member {
     const firstNumber = options.firstLeaseNumber ?? BigInt(`0x${randomBytes(6).toString('hex')}`);
     this.options = {
       name: options.name,
+      hasClusterFile: options.hasClusterFile,
       withdrawnUsers: options.withdrawnUsers,
       maxTxnOps: options.maxTxnOps,
       maxRequestBytes: options.maxRequestBytes,

@@ -232,6 +232,7 @@ function createLocalMember(
   return new LocalMember(node, {
     name: config.name,
     clusterId: booted.identity.clusterId,
+    hasClusterFile: config.clusterFile !== undefined,
     withdrawnUsers: recovery.withdrawals.users,
     maxTxnOps: config.txnOpsMax,
     maxRequestBytes: config.requestBytesMax,

@@ -115,6 +115,7 @@ export interface MemberOptions {
   readonly maxTxnOps: number;
   readonly maxRequestBytes: number;
   readonly electionTimeoutMs: number;
+  readonly hasClusterFile?: boolean | undefined;
   /** Users of teams whose files are refused, even if the state still has them. */
   readonly withdrawnUsers?: ReadonlySet<string> | undefined;
   /** Returns a positive id, random enough that no two members choose the same. */

@@ -182,7 +182,7 @@ export function authenticate(
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
   const caller = logins.identifyCaller(ctx);
   if (caller === 'badAuthToken') return caller;
-  if (caller === 'permissionDenied') return unknownUserError(certificateName);
+  if (caller === 'permissionDenied') return unknownUserError(member, certificateName);
   // `caller` is undefined for an RPC without credentials, which the authorizer denies below.
   ctx.caller = caller;
   if (caller !== undefined) member.fileUses.record(caller.user, ctx.peer, member.clock.nowMs());
@@ -201,10 +201,13 @@ function identifyWhileDisabled(logins: Logins, ctx: CallContext): AuthError | un
   return undefined;
 }
 
-/** The error for credentials that name no existing user. A client file's user is missing because it was withdrawn. */
-function unknownUserError(certificateName: string | undefined): AuthError {
+/**
+ * The error for credentials that name no existing user. A client file's user is missing because it was withdrawn.
+ * Without a cluster file, `sharedUser` is an ordinary name, and gets etcd's text, by which Go's client knows the error.
+ */
+function unknownUserError({ options }: Member, certificateName: string | undefined): AuthError {
   if (parseTeamUser(certificateName) !== undefined) return 'teamWithdrawn';
-  return certificateName === sharedUser ? 'sharedWithdrawn' : 'permissionDenied';
+  return options.hasClusterFile === true && certificateName === sharedUser ? 'sharedWithdrawn' : 'permissionDenied';
 }
 
 function isAuthError(error: AuthFailure): error is AuthError {

@@ -11,6 +11,7 @@ import { Logins } from '../../../../src/server/api/auth/logins.ts';
 import type { CallContext } from '../../../../src/server/api/call-context.ts';
 import { encodeLocalReport } from '../../../../src/server/api/cluster/look.ts';
 import { createHttpHandler } from '../../../../src/server/api/gateway/handler.ts';
+import { authenticate as authenticateCall } from '../../../../src/server/api/interceptors/auth.ts';
 import { wireType } from '../../../../src/server/api/wire/codec.ts';
 import { UnavailableError } from '../../../../src/server/api/wire/errors.ts';
 import { type Int, toNumber } from '../../../../src/server/api/wire/int64.ts';
@@ -53,6 +54,12 @@ async function authenticate(name: string, password = 'pw'): Promise<{ token: str
   const { token } = await client.call(path, wire.AuthenticateRequest, wire.AuthenticateResponse, request);
   return { token };
 }
+
+// Go's client recognizes etcd's errors by their exact text.
+test("without a cluster file, a certificate for the unknown user `client` gets etcd's error", () => {
+  const ctx = { certificateName: 'client', metadata: { get: () => undefined } };
+  expect(authenticateCall(fixture.member, logins, ctx, 'user')).toBe('permissionDenied');
+});
 
 describe('the first login after a restore, which removes the token key,', () => {
   beforeEach(() => {
