@@ -92,7 +92,8 @@ async function installTools(): Promise<Tools> {
   const user = await findUnprivilegedUser();
   // The user that runs PostgreSQL may not be able to read this user's Python.
   const python = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3';
-  const requirements = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
+  // If that Python has pyOpenSSL, urllib3 checks certificates with it, and then needs idna.
+  const requirements = [`patroni[etcd3]==${version}`, 'psycopg2-binary', 'idna'];
   const folder = await cachedBuild('patroni', [python, ...requirements], async (buildDir) => {
     const pip = ['-m', 'pip', '--python', python, 'install', '--quiet', '--disable-pip-version-check'];
     await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...requirements]);
@@ -219,9 +220,8 @@ async function runChecks(
   const checks = new Checks();
   try {
     for (const server of servers) server.start(log);
-    await checks.check('one leads and one follows', () =>
-      until(() => hasRoles('primary', 'replica'), 'both serve', 120_000, 100),
-    );
+    // A check that fails on etcd too is ignored, so a Patroni that cannot start would pass. This ends the run instead.
+    await until(() => hasRoles('primary', 'replica'), 'one leads and one follows', 120_000, 100);
     const before = await roles();
     const seconds = timing.ttl + 5;
     const unchanged = checks.check(`${outage.name}: the primary is unchanged for ${seconds} s`, async () => {
