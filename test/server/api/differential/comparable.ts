@@ -18,6 +18,8 @@ const memberFields = new Set(['clusterId', 'memberId', 'raftTerm']);
 /** Hashes depend on the storage format, and etcd 3.4 has no `hashRevision`. */
 const hashFields = new Set(['hash', 'hashRevision']);
 
+const ownField = 'a field that only leasehold has';
+
 /** Fields that hold the id of a lease. */
 const leaseIds = new Set(['ID', 'lease']);
 
@@ -48,19 +50,23 @@ export function comparableStatus({ code, text }: Status): Status {
 
 /**
  * Returns the reason to skip a request, if any. An unknown enum value crashes etcd 3.4 or is ignored by it. A txn that
- * reuses the value or lease of a key that it deletes stops etcd permanently.
+ * reuses the value or lease of a key that it deletes stops etcd permanently. Random messages also set leasehold's own
+ * fields, which change its response, and which etcd ignores.
  */
 export function skipReason(path: string, message: object): string | undefined {
-  if (path.endsWith('/Range')) return hasUnknownSort(message as RangeRequest) ? 'unknown enum' : undefined;
+  if (path.endsWith('/Range')) return rangeSkipReason(message as RangeRequest);
   if (!path.endsWith('/Txn')) return undefined;
+  if ((message as TxnRequest).withClocks) return ownField;
   const ops = [...leafOps(message as TxnRequest)];
-  if (ops.some(({ requestRange }) => requestRange && hasUnknownSort(requestRange))) return 'unknown enum';
+  const rangeReason = ops.map(({ requestRange }) => requestRange && rangeSkipReason(requestRange)).find(Boolean);
+  if (rangeReason) return rangeReason;
   if (hasUnknownCompare(message as TxnRequest)) return 'unknown enum';
   return reusesDeletedKey(ops) && isValid(message as TxnRequest) ? 'reuses a deleted key' : undefined;
 }
 
-function hasUnknownSort({ sortOrder, sortTarget }: RangeRequest): boolean {
-  return sortOrder < 0 || sortOrder > 2 || sortTarget < 0 || sortTarget > 4;
+function rangeSkipReason({ sortOrder, sortTarget, lockSuffixLength, onlyLockKeys }: RangeRequest): string | undefined {
+  if (lockSuffixLength || onlyLockKeys) return ownField;
+  return sortOrder < 0 || sortOrder > 2 || sortTarget < 0 || sortTarget > 4 ? 'unknown enum' : undefined;
 }
 
 function hasUnknownCompare({ compare, success, failure }: TxnRequest): boolean {
