@@ -1,7 +1,7 @@
 /**
  * Runs a member until `shutDown` has stopped it. Its parts (`member-parts.ts`) start from the inside out, so that
  * clients reach only a member that can serve them:
- * 1. The node takes part in Raft, and the monitors run.
+ * 1. The node takes part in Raft, and the monitors run. A sole voter first checks that its cluster has not grown.
  * 2. The client ports open. Requests are served once the member has caught up with the cluster.
  * 3. The member publishes its name and client URLs in the member list, and does the `RecoveryTasks`.
  * 4. It is *ready*, and tells its supervisor.
@@ -13,15 +13,17 @@
 
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { Node } from '../core/node/node.ts';
+import type { Membership } from '../core/raft/confchange/membership.ts';
 import { NO_MEMBER } from '../core/raft/entry.ts';
-import type { BootState } from '../storage/boot.ts';
+import { type BootState, latestMembership } from '../storage/boot.ts';
 import { sampleIntervalMs } from './api/lock/hold-timer.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
 import { markerIntervalMs } from './bootstrap/lock-markers.ts';
 import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
+import type { ClusterFileConfig } from './config/cluster-file.ts';
 import { announcePeerUrls } from './enrollment/enrolled-member.ts';
-import { askIfStillAlone } from './enrollment/sole-voter.ts';
+import { confirmStillAlone, type SoleVoter } from './enrollment/sole-voter.ts';
 import { createAutoCompactor } from './maintenance/auto-compaction.ts';
 import { createParts, type MemberDeps, type MemberParts } from './member-parts.ts';
 import { HealthLog } from './monitoring/health-log.ts';
@@ -49,6 +51,7 @@ export class RunningMember {
   readonly space: SpaceMonitor;
   readonly #deps: RunningMemberDeps;
   readonly #parts: MemberParts;
+  readonly #membershipAtStart: Membership;
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #result = Promise.withResolvers<ServingResult>();
@@ -58,6 +61,7 @@ export class RunningMember {
 
   constructor(deps: RunningMemberDeps, state: BootState) {
     this.#deps = deps;
+    this.#membershipAtStart = latestMembership({ entries: state.entries, membership: deps.booted.membership });
     this.#parts = createParts(deps, state, {
       isReady: () => this.#parts.member.isReady,
       measureSpace: () => void this.space.measure(),
@@ -78,7 +82,6 @@ export class RunningMember {
   async run(signal: AbortSignal): Promise<ServingResult> {
     const { loop, node, member, recovery } = this.#parts;
     const stop = (): void => this.#beginStop();
-    loop.start(node);
     try {
       await this.#startUp(signal);
       // A shutdown closes the listeners, so one that was requested while they were being opened begins only now.
@@ -97,19 +100,24 @@ export class RunningMember {
 
   /** Starts the monitors and opens the client ports. Returns before the latter if the member is to stop. */
   async #startUp(signal: AbortSignal): Promise<void> {
-    const { config, peerPort, booted, credentials, log } = this.#deps;
-    const { node, member, portOptions } = this.#parts;
+    const { config, booted, credentials, log } = this.#deps;
+    const { loop, node, member, portOptions } = this.#parts;
     const isCancelled = (): boolean => signal.aborted || this.#isStopping;
+    // A sole voter leads as soon as its node runs. Leases would then expire while their holders cannot connect.
+    if (config.clusterFile !== undefined && isSoleVoter(node)) {
+      await this.#confirmStillAlone(config.clusterFile, signal);
+      if (isCancelled()) return;
+    }
+    loop.start(node);
     // `createListeners` is slow in a new process, and `space.measure` may trigger a full garbage collection. Together
     // they could delay heartbeats, so the node gets a turn between them.
     this.#listeners.push(...createListeners(config, portOptions, credentials.clientAcceptor));
     await nextIteration();
     await this.space.measure();
-    campaignIfSingleVoter(node);
+    campaignIfSoleVoter(node);
     this.#startMonitors();
 
-    // The client ports stay closed while this member may have been replaced, or is still being added.
-    if (config.clusterFile !== undefined) await askIfStillAlone(node, config.clusterFile, peerPort.peers, signal);
+    // The client ports stay closed while this member is still being added.
     await waitUntilAdded(booted, node, isCancelled);
     if (isCancelled()) return;
 
@@ -121,6 +129,20 @@ export class RunningMember {
     const { boot, memberId, clusterId } = booted.identity;
     const applied = node.machine.appliedIndex;
     log.info('started', { name: config.name, member: memberId, cluster: clusterId, boot, applied });
+  }
+
+  #confirmStillAlone(file: ClusterFileConfig, signal: AbortSignal): Promise<void> {
+    const { booted, credentials, peerPort, log } = this.#deps;
+    const self: SoleVoter = {
+      identity: booted.identity,
+      membership: this.#membershipAtStart,
+      file,
+      listed: () => (credentials.currentFile() ?? file.contents).members,
+      peerPort,
+      log,
+      isStopping: () => this.#isStopping,
+    };
+    return confirmStillAlone(self, signal);
   }
 
   #startMonitors(): void {
@@ -243,9 +265,12 @@ export class RunningMember {
   };
 }
 
-/** A single voter elects itself at the first Raft tick, so there is no reason to wait for that tick. */
-function campaignIfSingleVoter(node: Node): void {
-  const { raft, options } = node;
-  if (raft.configuration.voters.some((id) => id !== raft.id)) return;
-  for (let ticks = 0; ticks < options.ticksPerRaftTick; ticks++) node.enqueue({ type: 'tick' });
+function isSoleVoter({ raft }: Node): boolean {
+  return raft.configuration.voters.every((id) => id === raft.id);
+}
+
+/** A sole voter elects itself at the first Raft tick, so there is no reason to wait for that tick. */
+function campaignIfSoleVoter(node: Node): void {
+  if (!isSoleVoter(node)) return;
+  for (let ticks = 0; ticks < node.options.ticksPerRaftTick; ticks++) node.enqueue({ type: 'tick' });
 }

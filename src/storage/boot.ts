@@ -289,6 +289,12 @@ function diskFailureMessage(path: string): string {
   return `${path}: disk read error; check the kernel log, and replace the disk before the WAL is damaged too`;
 }
 
+/** Returns the membership in effect, which is the last one in the log, committed or not. */
+export function latestMembership({ entries, membership }: Pick<BootResult, 'entries' | 'membership'>): Membership {
+  const last = entries.findLast(({ kind }) => kind === 'configuration');
+  return (last && decodeMembership(last.payload)) ?? membership;
+}
+
 /**
  * Returns the newer membership. The backend may be empty or predate this member's addition, whereas MEMBERS is written
  * at every change.

@@ -14,7 +14,6 @@ import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { restoredClusterId } from '../core/raft/confchange/bootstrap.ts';
 import {
-  decodeMembership,
   encodeMembership,
   listedMembersMax,
   type MemberDescriptor,
@@ -24,7 +23,7 @@ import {
 import { type Entry, NO_MEMBER } from '../core/raft/entry.ts';
 import { recoveryEntry } from '../core/store/commands/recovery-entry.ts';
 import { syncDirectory } from '../platform/files.ts';
-import { type BootOptions, type BootResult, bootMember } from './boot.ts';
+import { type BootOptions, type BootResult, bootMember, latestMembership } from './boot.ts';
 import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
 import type { MemberKey } from './datadir/identity.ts';
 import { type DataPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';
@@ -61,19 +60,23 @@ export async function recordForced(paths: DataPaths, isForced: boolean): Promise
 }
 
 /**
- * The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its
- * state is lost.
+ * The directory must be locked. Returns undefined if this is already the only member, unless the cluster `mayHaveGrown`
+ * since the directory was written. Throws a `DataDirError` if its state is lost.
  */
-export async function convertToNewCluster(paths: DataPaths, options: BootOptions): Promise<NewCluster | undefined> {
+export async function convertToNewCluster(
+  paths: DataPaths,
+  options: BootOptions,
+  mayHaveGrown = false,
+): Promise<NewCluster | undefined> {
   const booted = await bootMember(paths, options);
   try {
-    return await leaveCluster(booted, paths.root);
+    return await leaveCluster(booted, paths.root, mayHaveGrown);
   } finally {
     await booted.storage.close();
   }
 }
 
-async function leaveCluster(booted: BootResult, root: string): Promise<NewCluster | undefined> {
+async function leaveCluster(booted: BootResult, root: string, mayHaveGrown: boolean): Promise<NewCluster | undefined> {
   const { identity, hardState, entries, storage } = booted;
   const cannotForce = (kind: DataDirErrorKind, reason: string): DataDirError =>
     new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
@@ -85,7 +88,7 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   }
   const self = identity.memberId;
   const latest = latestMembership(booted);
-  if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;
+  if (latest.members.length === 1 && latest.members[0]?.id === self && !mayHaveGrown) return undefined;
   const membership = soleMembership(latest, membershipVersion(booted.membership), identity);
   if (membership === undefined) {
     throw cannotForce('foreign', 'it is not in the member list; `leasehold restore` makes a new cluster from it');
@@ -123,12 +126,6 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   storage.updateMembers(payload);
   const former = latest.members.filter(({ id }) => id !== self);
   return { formerId: identity.clusterId, clusterId, former, index, term: hardState.term };
-}
-
-/** Returns the membership in effect, which is the last one in the log, committed or not. */
-function latestMembership({ entries, membership }: BootResult): Membership {
-  const last = entries.findLast(({ kind }) => kind === 'configuration');
-  return (last && decodeMembership(last.payload)) ?? membership;
 }
 
 /**

@@ -7,6 +7,7 @@ import { type ExistingMember, inspectMember } from '../../storage/datadir/inspec
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
 import type { MemberConfig } from '../config/config.ts';
+import { findPossibleVoters } from '../enrollment/sole-voter.ts';
 import type { Logger } from '../log/logger.ts';
 import type { ServerCredentials } from '../network/credentials.ts';
 import { checkNoMajority } from './majority-check.ts';
@@ -31,17 +32,18 @@ export async function handleForceNewCluster(
   }
   await checkNoMajority(config, stored, credentials.peerAcceptor, stop);
   const notice = (line: string): void => log.warn(line);
-  const result = await convertToNewCluster(paths, {
-    initial: stored.membership,
-    checkMemory: checkFitsInMemory,
-    notice,
-  });
+  // The directory may be a copy from before these joined. The new cluster must then stop them like any former member.
+  const listed = config.clusterFile?.contents.members.filter(({ name }) => name !== config.name) ?? [];
+  const possibleVoters = stored.membership === undefined ? [] : findPossibleVoters(listed, stored.membership);
+  const options = { initial: stored.membership, checkMemory: checkFitsInMemory, notice };
+  const result = await convertToNewCluster(paths, options, possibleVoters.length > 0);
   if (result === undefined) {
     log.info('--force-new-cluster: nothing to do, because this is the only member; remove the flag');
     return stored;
   }
   const { former, clusterId, formerId, index, term } = result;
-  const names = former.map(({ id, name }) => (name === '' ? id.toString(16) : name)).join(', ');
+  const formerNames = former.map(({ id, name }) => (name === '' ? id.toString(16) : name));
+  const names = [...new Set([...formerNames, ...possibleVoters.map(({ name }) => name)])].join(', ');
   const advice = 'it stops them if they return with their old data; add new members, and remove the flag';
   log.warn(`--force-new-cluster: created a new one-member cluster without ${names}; ${advice}`, {
     cluster: clusterId,

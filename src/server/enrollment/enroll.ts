@@ -23,7 +23,7 @@ const progressMs = 20;
 /** Most waits end by themselves within this time. */
 const lastingMs = 10_000;
 const lastingRetryMs = 1_000;
-const lostMajorityGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
+export const lostMajorityGuide = 'docs/BACKUPS.md#when-a-majority-is-lost';
 const startOverGuide = 'docs/BACKUPS.md#start-over';
 
 /** Resolves with `removed` if an operator has removed this name from the cluster. */
@@ -97,7 +97,7 @@ function pendingLearners(leaderAnswer: Answer): readonly string[] {
   return pending.map(({ name, peerUrls }) => name || peerUrls.join());
 }
 
-function describeAnswer(name: string, answer: Answer | undefined): string {
+export function describeAnswer(name: string, answer: Answer | undefined): string {
   if (!isReport(answer)) return `does not respond: ${answer?.reason}`;
   if (answer.name !== name) return `has the address at which ${answer.name} responds`;
   if (answer.cluster?.isLeader === true) return `leads cluster ${answer.cluster.id.toString(16)}`;

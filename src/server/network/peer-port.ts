@@ -65,6 +65,8 @@ export interface PeerPort {
   setListed: MembersListener;
   /** Starts Raft traffic with the stored members. This boot's number and random token must already be on disk. */
   start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
+  /** Acts as if a peer had rejected this member's data as an old copy, with this text. Call it only after `start`. */
+  onOutdated(text: string): void;
 }
 
 /** How the port responds before its member runs. */
@@ -197,6 +199,7 @@ export async function openPeerPort(
       peers.setPeers(updateAddresses(membership.members));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
+    onOutdated: (text) => onDataRejected(config, { reason: 'staleBoot', text }, booted, host),
   };
 }
 
@@ -215,7 +218,7 @@ function logRejection({ clusterFile }: MemberConfig, rejection: RejectionEvent, 
  */
 export function onDataRejected(
   { dataDir, clusterFile }: MemberConfig,
-  rejection: RejectionEvent,
+  rejection: Pick<RejectionEvent, 'reason' | 'text'>,
   booted?: BootResources,
   host?: PeerPortHost,
 ): void {

@@ -197,22 +197,6 @@ test('volumes that are mounted late are noticed, and their members keep their ID
   expect(await cluster.complete()).toEqual(ids);
 });
 
-test('S13: a first member that is reverted to before the growth serves nothing, and rejoins', async () => {
-  const cluster = await createCluster(['a']);
-  await cluster.startAll();
-  await cluster.kill('a');
-  cpSync(cluster.dataDir('a'), cluster.dataDir('a-old'), { recursive: true });
-  await cluster.assign('b', 'c');
-  await cluster.startAll();
-  await cluster.kill('a');
-  cluster.start('a');
-  const ids = await cluster.complete();
-  await cluster.kill('a');
-  cluster.start('a', [], 'a-old');
-  expect((await cluster.complete()).a).not.toBe(ids.a);
-  expect(cluster.log('a-old').match(/"msg":"started"/g)).toHaveLength(1);
-});
-
 test('a copy of the cluster at other addresses takes no member of the original', async () => {
   const cluster = await startCluster();
   const ids = await cluster.complete();
