@@ -70,7 +70,7 @@ function describeWait(wait: Wait, options: NewcomerOptions, answers: Answers): s
     case 'awaitingAgreement':
       return `all members are empty; waiting for ${undecided(options, answers)} to agree to found, as a member does unless its file has expired by its clock, or an existing cluster dials it`;
     case 'noMajority': {
-      const remedy = `start the members that have their data, and check their volumes; see ${lostMajorityGuide}`;
+      const remedy = `start the members that have their data, and check their logs and volumes; see ${lostMajorityGuide}`;
       return `waiting for a majority of members that have their data${seen}; ${remedy}`;
     }
     case 'foundingTimeOver': {

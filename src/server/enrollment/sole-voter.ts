@@ -1,7 +1,7 @@
 /**
  * A *sole voter* needs no other member to commit. But if its cluster file lists others, its directory may be a copy
  * from before they joined. It would then acknowledge writes and grant locks beside the real cluster. So before its node
- * runs, it asks them, and needs a majority of the listed members like any other member.
+ * runs, it waits until each of them has responded. A majority would not do, because empty members know nothing.
  * Invariants: S6 (wrong data directories are rejected), S13 (one cluster per cluster file).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -40,13 +40,12 @@ export async function confirmStillAlone(self: SoleVoter, stop: AbortSignal): Pro
     if (stop.aborted || self.isStopping()) return;
 
     const awaited = findPossibleVoters(others, self.membership);
-    const agreeing = awaited.filter((each) => agrees(self, each.name, answers.get(each)));
-    if (2 * (agreeing.length + 1) > awaited.length + 1) return;
+    if (awaited.every((each) => agrees(self, each.name, answers.get(each)))) return;
 
     const seen = awaited.map((each) => `${each.name} ${describeAnswer(each.name, answers.get(each))}`).join('; ');
     const cause = 'this member has run alone so far, and they may have newer data';
     const remedy = `start them, or delete from the file those that have never run; if they are lost, see ${lostMajorityGuide}`;
-    const text = `waiting for a majority of the members in the cluster file (${seen}); ${cause}; ${remedy}`;
+    const text = `waiting for all members in the cluster file (${seen}); ${cause}; ${remedy}`;
     if (text !== lastLogged) self.log.warn(text);
     lastLogged = text;
     await sleep(retryMs);

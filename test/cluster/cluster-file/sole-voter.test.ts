@@ -13,7 +13,7 @@ import { createCluster } from './fixture.ts';
 
 vi.setConfig({ testTimeout: 180_000 });
 
-const waiting = 'waiting for a majority of the members in the cluster file';
+const waiting = 'waiting for all members in the cluster file';
 
 async function startAlone(): Promise<FileCluster> {
   const cluster = await createCluster(['a']);
@@ -58,6 +58,13 @@ test('S13: such a member acknowledges no write while the others are down', async
   cluster.start('a', [], 'a-old');
   await expect(cluster.client({ timeout: '6s' }).put('key', 'lost')).rejects.toThrow();
   await cluster.logs('a-old', `${waiting} (b does not respond`);
+
+  // A member without data cannot tell whether `b` has any.
+  cluster.start('c', [], 'c-empty');
+  await expect(cluster.client({ timeout: '6s' }).put('key', 'lost')).rejects.toThrow();
+  await cluster.logs('a-old', 'c is empty)');
+  await cluster.kill('c-empty');
+
   for (const name of ['b', 'c']) cluster.start(name);
   await cluster.complete();
   expect((await cluster.client().get('key')).text).toBe('grown');
@@ -98,7 +105,7 @@ test('--force-new-cluster continues from such a copy, as a new cluster that the 
   expect((await cluster.client().get('key')).text).toBe('alone');
 });
 
-test('a member that restarts before the growth keeps its leases, and serves once one new member runs', async () => {
+test('a member that restarts before the growth keeps its leases, and serves once the new members run', async () => {
   const cluster = await startAlone();
   const lease = /lease (\w+) granted/.exec(cluster.leasectl('lease', 'grant', '8').stdout)[1];
   await cluster.kill('a');
@@ -107,10 +114,10 @@ test('a member that restarts before the growth keeps its leases, and serves once
   await cluster.logs('a', waiting);
   // Its holder cannot renew the lease during this time, which is longer than its TTL.
   await sleep(10_000);
-  cluster.start('b');
+  for (const name of ['b', 'c']) cluster.start(name);
   await until(() => countStarts(cluster, 'a') === 2, 'open client ports', 40_000);
   expect(cluster.leasectl('lease', 'timetolive', lease).stdout).toContain('remaining');
-  await cluster.complete(['a', 'b']);
+  await cluster.complete();
   expect((await cluster.client().get('key')).text).toBe('alone');
 });
 
