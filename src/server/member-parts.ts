@@ -92,9 +92,10 @@ export function createParts(deps: MemberDeps, state: BootState, callbacks: PartC
   const metrics = new Metrics({ processMetrics: true, slowRequestLog });
 
   // 1. The node, the loop that calls its turns, and what follows the entries that it applies.
-  // An empty store has revision 1.
-  const wasEmpty = state.machine.revision === 1 && booted.identity.boot === 1;
-  const recovery = new RecoveryTasks(config, { wasEmpty, isCopy, lastWriteMs });
+  // An empty store has revision 1, and only a cluster's first member list has no `change`.
+  const isFounding =
+    state.machine.revision === 1 && booted.identity.boot === 1 && booted.membership.change === undefined;
+  const recovery = new RecoveryTasks(config, { isFounding, isCopy, lastWriteMs });
   const membershipTracker = new MembershipTracker(booted.membership, booted.storage, log);
   const turnMonitor = new TurnMonitor(config, log.child('pace'));
   const loop = new TurnLoop(tickOptions(config.heartbeatMs).tickMs, scheduler, callbacks.fatal, ({ raft }, startMs) => {

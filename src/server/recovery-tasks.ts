@@ -20,8 +20,8 @@ const waitPollMs = 100;
 
 /** What startup has found in the data directory. */
 export interface DataAtStart {
-  /** Whether this is the first start of a member without any data. */
-  readonly wasEmpty: boolean;
+  /** Whether this is the first start of a new cluster's member, without any data. */
+  readonly isFounding: boolean;
   /** Whether the directory has been copied since it last served. */
   readonly isCopy: boolean;
   /** When it was last written before this start. The node checks the wall clock against it. */
@@ -61,7 +61,7 @@ export class RecoveryTasks {
     // A new cluster may have replaced another, whose clients still believe in their locks. Any key with a lease may be
     // such a lock, so puts with a lease wait for `leasedKeysMs` at first. A script expects every write to work once the
     // cluster is ready. So the member serves during that wait, but reports readiness after it.
-    while (!isStopping() && this.#data.wasEmpty && member.recoveryWait.leasedKeysMs > 0) await sleep(waitPollMs);
+    while (!isStopping() && this.#data.isFounding && member.recoveryWait.leasedKeysMs > 0) await sleep(waitPollMs);
     if (isStopping()) return false;
     this.#isRecovered = true;
     // A copied directory is up to date now, so the next start must not take it for a copy.

@@ -7,7 +7,7 @@ export function toBinding({ id, epoch, rotationSteps = 0 }: MemberSection, name:
   return { fileId: id, epoch, name, rotationSteps };
 }
 
-/** Binds a member that was restored or started with etcd's flags. */
+/** Binds a member that was restored or started without a cluster file. */
 export async function bindMember(paths: DataPaths, section: MemberSection, name: string): Promise<void> {
   if ((await readBinding(paths)) !== undefined) return await recordRotation(paths, section);
   await writeBinding(memberPaths(paths.member), toBinding(section, name));

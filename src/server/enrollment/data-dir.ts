@@ -128,7 +128,7 @@ export async function recordServing({ clusterFile: file }: MemberConfig, log: Lo
 
 /**
  * Throws if the directory belongs to another file or name, or if the file is older than the data. A member without a
- * binding was restored, or started with etcd's flags. It counts as matching, and `bindMember` binds it once loaded.
+ * binding was restored or started without a file. It counts as matching, and `bindMember` binds it once loaded.
  */
 async function classifyContents(paths: DataPaths, binding: Binding, found: FoundData): Promise<Contents> {
   const recorded = await readBinding(paths);

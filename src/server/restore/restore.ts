@@ -22,6 +22,7 @@ import type { User } from '../../core/store/records/auth-record.ts';
 import { errorCode } from '../../platform/error-code.ts';
 import { removePath } from '../../platform/files.ts';
 import { parseTeamUser } from '../../proto/team.ts';
+import { writeBinding } from '../../storage/datadir/enrollment-files.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { memberExists } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
@@ -37,6 +38,7 @@ import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
 import type { MemberConfig } from '../config/config.ts';
 import { checkDataDir } from '../config/preflight.ts';
+import { toBinding } from '../enrollment/binding.ts';
 import { StartupError } from '../startup-error.ts';
 import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
 import type { Contents } from './contents.ts';
@@ -193,6 +195,11 @@ async function restoreInto(
     initial: {
       hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
       entries: [],
+    },
+    // Without a binding, the directory would count as current even after a later --start-over (S13).
+    addFiles: async (files) => {
+      if (config.clusterFile === undefined) return;
+      await writeBinding(files, toBinding(config.clusterFile.contents.member, config.name));
     },
     fill: async (backend) => {
       // Version files need ascending revisions, but the source may list its keys in any order. So all go to LevelDB.

@@ -111,6 +111,32 @@ test('S15: a backup is restored on a majority, which the third member joins in p
   expect(await nextToken(cluster)).toBeGreaterThan(token);
 });
 
+test('S13: directories that were restored before a --start-over, and never started, do not serve after it', async () => {
+  const cluster = await startCluster();
+  await cluster.client().put('key', 'given up');
+  await cluster.kill('a', 'b', 'c');
+  renameSync(cluster.dataDir('a'), cluster.dataDir('source'));
+  await cluster.wipe('b', 'c');
+  for (const name of ['a', 'b']) {
+    const flags = [`--cluster-file=${cluster.memberFile}`, `--name=${name}`, `--data-dir=${cluster.dataDir(name)}`];
+    expect(await runProgram(['restore', cluster.dataDir('source'), ...flags])).toMatchObject({ code: 0 });
+  }
+  cluster.init('--start-over');
+  await cluster.startAll();
+  expect(await cluster.client().get('key')).toBeUndefined();
+  expect(cluster.log('a')).toContain('predates --start-over');
+});
+
+test('a member that joins a recovered cluster is ready while locks still wait', async () => {
+  const cluster = await startCluster();
+  await cluster.kill('a');
+  await cluster.wipe('b', 'c');
+  cluster.start('a', ['--force-new-cluster', '--recovery-wait=10m']);
+  cluster.start('b');
+  await until(() => cluster.log('b').split('ready to serve').length > 2, 'the readiness of the new b', 30_000);
+  expect(cluster.leasectl('recovery', 'status').stdout).toContain('locks wait');
+});
+
 test('S13: a forgotten --force-new-cluster neither splits a new cluster nor blocks a replacement', async () => {
   const cluster = await createCluster();
   for (const name of ['a', 'b', 'c']) cluster.start(name, name === 'b' ? ['--force-new-cluster'] : []);
