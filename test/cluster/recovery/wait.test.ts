@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
+import { until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { RestoredCluster } from '../support/restored-cluster.ts';
@@ -154,8 +155,11 @@ test('a follower that stops before it has applied a release leaves no wait behin
     await Promise.all(members.map((member) => member.ready(60_000)));
   };
   await startEmpty();
-  const leads = await Promise.all(members.map((member) => metric(member, 'etcd_server_is_leader')));
-  const [leader, follower] = [members[leads.indexOf(1)], members[leads.indexOf(0)]];
+  const leader = await until(async () => {
+    const leads = await Promise.all(members.map((member) => metric(member, 'etcd_server_is_leader')));
+    return members[leads.indexOf(1)];
+  }, 'a leader');
+  const follower = members.find((member) => member !== leader);
   await using client = new Client({ endpoints: [leader.endpoint] });
   await client.lock('ledger', { ttl: '60s' }, async () => {
     await post(follower, '/v3/kv/range', { key: btoa('ledger') });
