@@ -10,7 +10,7 @@ import { goEnvironment } from '../go-environment.ts';
 
 export interface Etcd {
   readonly program: string;
-  /** The version that it reports, such as `3.7.4`. */
+  /** The version that it reports, such as `3.7.5`. */
   readonly version: string;
 }
 

@@ -5,6 +5,6 @@
  */
 
 /** The etcd release whose wire format we speak. */
-export const etcdVersion = '3.7.4';
+export const etcdVersion = '3.7.5';
 /** The cluster and storage version that we report. */
 export const etcdClusterVersion = '3.7.0';

@@ -2,6 +2,7 @@ import { closeSync, openSync, readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { newestRelease } from '../../../scripts/compat/clients/releases.ts';
 import { Scheduler } from '../../../src/platform/scheduler.ts';
 import { Metrics } from '../../../src/server/metrics/metrics.ts';
 import { seriesPerStepMax } from '../../../src/server/metrics/render.ts';
@@ -55,7 +56,8 @@ test('each scrape reads the current statistics without accumulating them', async
     'etcd_server_proposals_pending 2',
     'etcd_server_proposals_failed_total 1',
     'etcd_server_id{server_id="ddd67b312462fd7b"} 1',
-    'etcd_server_version{server_version="3.7.4"} 1',
+    // etcd's own tests, which `npm run compat` runs, expect the release that they come from.
+    `etcd_server_version{server_version="${newestRelease.version}"} 1`,
     'etcd_server_slow_apply_total 14',
     'etcd_server_heartbeat_send_failures_total 15',
     'etcd_server_snapshot_apply_in_progress_total 1',
