@@ -59,7 +59,7 @@ test('S13: such a member acknowledges no write while the others are down', async
   await expect(cluster.client({ timeout: '6s' }).put('key', 'lost')).rejects.toThrow();
   await cluster.logs('a-old', `${waiting} (b does not respond`);
 
-  // A member without data cannot tell whether `b` has any.
+  // An empty `c` would make a majority with the copy, although `b` has newer data.
   cluster.start('c', [], 'c-empty');
   await expect(cluster.client({ timeout: '6s' }).put('key', 'lost')).rejects.toThrow();
   await cluster.logs('a-old', 'c is empty)');
