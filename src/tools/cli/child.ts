@@ -39,15 +39,14 @@ export interface Child {
   readonly ended: Promise<ChildFailure | undefined>;
 }
 
-/** Aborting `stop` sends the program SIGTERM. `stderr` is a file descriptor that replaces leasectl's. */
+/** Aborting `stop` sends the program SIGTERM. */
 export function startChild(
   [executable = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
   stop?: AbortSignal,
-  stderr?: number,
 ): Child {
   try {
-    const child = spawn(executable, args, { env, stdio: ['inherit', 'inherit', stderr ?? 'inherit'] });
+    const child = spawn(executable, args, { env, stdio: 'inherit' });
     const ended = new Promise<ChildFailure | undefined>((resolve) => {
       // Node also emits `error` if it cannot signal a program, which then keeps running.
       child.on('error', (error) => child.pid === undefined && resolve(startFailure(executable, env, error)));

@@ -6,7 +6,6 @@ import type { Command } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
-import { captureErrorOutput } from '../lock/error-output.ts';
 import { commandFlags, parseMaxHoldMs, runJob } from '../lock/job.ts';
 
 const example = "leasectl once report --cron='30 2 * * *' --time-zone=Europe/Berlin -- ./report.sh";
@@ -18,7 +17,7 @@ export const once: Command = {
   about: `Call it from the scheduler of every host, with --cron, --every or --occurrence. If the command has already
 run or the job is paused, it prints nothing and exits with 0. If it may have run nowhere, it exits with 75. Otherwise the
 exit code is the command's. Runs never overlap: the command runs under a lock as with "leasectl lock", and also gets
-LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMPT. "leasectl job show" has the end of a failed run's error output.
+LEASEHOLD_OCCURRENCE and LEASEHOLD_ATTEMPT. The cluster records its exit status, but none of its output.
 See docs/develop/jobs.md.`,
   examples: [
     'once report --every=1h -- ./report.sh  # at most once per hour',
@@ -50,11 +49,11 @@ See docs/develop/jobs.md.`,
     const client = await context.client();
     context.trapStopSignals();
     let exit: Exit | undefined;
-    const runCommand = async ({ lock, occurrence, attempt }: JobContext, stderr?: number): Promise<void> => {
+    const runCommand = async ({ lock, occurrence, attempt }: JobContext): Promise<void> => {
       const held = lock as Held;
       const env = { ...context.env, LEASEHOLD_OCCURRENCE: occurrence, LEASEHOLD_ATTEMPT: String(attempt) };
       const holder = { client, session: held.acquired.handle.session, held };
-      const failure = await runJob(context, holder, { argv, env, maxHoldMs, stderr });
+      const failure = await runJob(context, holder, { argv, env, maxHoldMs });
       // A command may handle the signal, and exit with 0 although its work is not done.
       if (failure === undefined && context.interrupted.aborted) {
         exit = generalError('the command was interrupted, so its run counts as failed');
@@ -64,12 +63,8 @@ See docs/develop/jobs.md.`,
       exit = new Exit(failure.shellCode, failure.hasStarted ? '' : failure.text);
       throw new Error(failure.text);
     };
-    // A program may treat a terminal specially, and a background process needs its stream after leasectl has exited.
-    const keepsStream = context.isStderrTerminal || context.values.isOn('leave-background');
-    const job = (run: JobContext): Promise<void> =>
-      keepsStream ? runCommand(run) : captureErrorOutput((stderr) => runCommand(run, stderr));
     try {
-      const result = await client.once(name, options, job);
+      const result = await client.once(name, options, runCommand);
       if (!result.ran && ['busy', 'superseded', 'unknown'].includes(result.reason)) {
         exit = new Exit(exitCodes.lockBusy, result.message);
       } else if (!result.ran && context.values.isOn('verbose')) context.sink.err(`${result.message}\n`);

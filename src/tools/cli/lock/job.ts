@@ -53,18 +53,16 @@ export interface JobSpec {
   /** The lock's variables are added. */
   readonly env: NodeJS.ProcessEnv;
   readonly maxHoldMs: number | undefined;
-  /** The file descriptor for the command's error output; by default leasectl's. */
-  readonly stderr?: number | undefined;
 }
 
 /** Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost. */
 export async function runJob(context: Context, holder: Holder, spec: JobSpec): Promise<ChildFailure | undefined> {
   const supervisor = new SupervisorHandle(await startProcess('supervisor'));
-  let launcher = directLauncher(spec.stderr);
+  let launcher = directLauncher;
   try {
     // Where it is needed, the command gets a POSIX session of its own, which makes its descendants easier to find. That
     // is unrelated to the lock's session.
-    if (needsSession()) launcher = await startSessionLauncher(spec.stderr);
+    if (needsSession()) launcher = await startSessionLauncher();
     return await new Job(context, holder, supervisor).run(spec, launcher);
   } finally {
     launcher.close();

@@ -26,16 +26,14 @@ export interface Launcher {
 }
 
 /** Starts the command as a child of leasectl, without a new session. */
-export function directLauncher(stderr: number | undefined): Launcher {
-  return {
-    leader: undefined,
-    start: async ({ argv, env }) => startChild(argv, env, undefined, stderr),
-    close: () => {},
-  };
-}
+export const directLauncher: Launcher = {
+  leader: undefined,
+  start: async ({ argv, env }) => startChild(argv, env),
+  close: () => {},
+};
 
-export async function startSessionLauncher(stderr: number | undefined): Promise<Launcher> {
-  const leader = await startProcess('session', stderr);
+export async function startSessionLauncher(): Promise<Launcher> {
+  const leader = await startProcess('session');
   const ended = new Promise<ChildFailure | undefined>((resolve) => {
     leader.on('message', (message: LeaderMessage) => message.type === 'ended' && resolve(message.failure));
     leader.on('close', (code, signal) => resolve(exitFailure(code, signal)));

@@ -5,13 +5,13 @@ import { packageUrl } from '../../../platform/package-files.ts';
 import { generalError } from '../exit.ts';
 
 /** Resolves when the process is ready for messages. It runs in a new POSIX session. */
-export function startProcess(role: 'supervisor' | 'session', stderr?: number): Promise<ChildProcess> {
+export function startProcess(role: 'supervisor' | 'session'): Promise<ChildProcess> {
   const script = fileURLToPath(packageUrl('dist/programs/lock-supervisor.cjs'));
   // The session leader passes the standard streams on to the command.
   const streams = role === 'session' ? 'inherit' : 'ignore';
   const child = spawn(process.execPath, role === 'session' ? [script, role] : [script], {
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
-    stdio: [streams, streams, stderr ?? streams, 'ipc'],
+    stdio: [streams, streams, streams, 'ipc'],
     detached: true,
     windowsHide: true,
   });

@@ -4,6 +4,7 @@
  * @module-tag posix
  */
 import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { expect, test, vi } from 'vitest';
 import { Client } from '../../../../src/client/client.ts';
@@ -51,16 +52,21 @@ test('the exit status is that of the command, and jobs shows it', async () => {
   ]);
 });
 
-test("a failed command's error output is passed on, and its end is shown with the run", async () => {
-  const script = 'seq 40000 >&2; echo out; printf "no \\033[2Jspace\\n" > /dev/stderr; exit 3';
-  const numbers = Array.from({ length: 40_000 }, (_, n) => `${n + 1}\n`).join('');
-  const result = await once('noisy', ['--occurrence=x'], script);
-  expect(result).toEqual({ code: 3, out: 'out\n', err: `${numbers}no \u001b[2Jspace\n` });
-  const { out } = await run('job', 'show', 'noisy');
-  expect(out).toMatch(/failed: exit status 3\n {2}\| .*\| 40000\n {2}\| no \\u001b\[2Jspace\n$/s);
-  expect(out).not.toContain('39000');
-  expect(await once('noisy', ['--occurrence=y'], 'echo warning >&2')).toMatchObject({ code: 0, err: 'warning\n' });
-  expect((await host.client.job('noisy').show()).runs[0].stderr).toBeUndefined();
+test("a failed command's error output is not stored in the cluster", async () => {
+  const result = await once('secret', ['--occurrence=x'], 'echo PASSWORD=swordfish >&2; exit 3');
+  expect(result).toEqual({ code: 3, out: '', err: 'PASSWORD=swordfish\n' });
+  const { out } = await run('get', '--prefix', 'once:secret');
+  expect(out).toContain('exit status 3');
+  expect(out).not.toContain('swordfish');
+});
+
+test("a daemon keeps the command's error output after leasectl has exited", { tags: ['linux'] }, async () => {
+  const daemon = 'for i in $(seq 600); do [ -e daemon.go ] && break; sleep 0.05; done; echo served >&2';
+  const script = `setsid sh -c '${daemon}' &`;
+  const command = host.leasectl(['once', 'daemon', '--occurrence=x', '--', 'sh', '-c', script]);
+  await until(() => command.child.exitCode !== null);
+  writeFileSync(host.path('daemon.go'), '');
+  expect([await command.closed, command.err]).toEqual([0, 'served\n']);
 });
 
 test('a paused job does not run its command, and is quiet', async () => {
