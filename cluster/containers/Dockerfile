@@ -1,4 +1,4 @@
-# The server and leasectl. Build it in a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.7.0 .
+# The server and leasectl. Build it in a clone: docker build -f cluster/containers/Dockerfile -t leasehold:0.8.0 .
 FROM node:26-slim AS package
 WORKDIR /clone
 COPY . .

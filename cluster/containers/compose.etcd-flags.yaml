@@ -1,6 +1,6 @@
 # Three members with etcd's flags and TLS on one machine. See docs/operate/etcd-flags.md#with-docker-compose.
 x-member: &member
-  image: leasehold:0.7.0
+  image: leasehold:0.8.0
   pull_policy: never
   # A member that hangs while exiting kills itself, which is impossible as process 1.
   init: true

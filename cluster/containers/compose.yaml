@@ -1,6 +1,6 @@
 # Three members with a cluster file on one machine. README.md has the commands.
 x-member: &member
-  image: leasehold:0.7.0
+  image: leasehold:0.8.0
   pull_policy: never
   # A member that hangs while exiting kills itself, which is impossible as process 1.
   init: true

@@ -185,7 +185,7 @@ spec:
       initContainers:
         # Exits at once, unless the ConfigMap below exists. Then it keeps the member from starting, so that a backup can be restored.
         - name: maintenance
-          image: "leasehold:0.7.0"
+          image: "leasehold:0.8.0"
           command: [sh, -c, 'test -z "$HOLD" || exec sleep infinity']
           env:
             - name: HOLD
@@ -225,7 +225,7 @@ spec:
               readOnly: true
       containers:
         - name: leasehold
-          image: "leasehold:0.7.0"
+          image: "leasehold:0.8.0"
           args: ["--cluster-file=/etc/leasehold/keys/member.json"]
           env:
             - name: POD_NAME
@@ -298,7 +298,7 @@ spec:
               readOnly: true
         # Ends the members' right to found a cluster, and then sleeps. It stays running after any failure, so that the pod stays ready.
         - name: mark-founded
-          image: "leasehold:0.7.0"
+          image: "leasehold:0.8.0"
           command: [sh, -c, 'trap "exit 0" TERM; { node --input-type=module --eval "$SCRIPT"; exec sleep infinity; } & wait']
           env:
             - name: POD_NAMESPACE

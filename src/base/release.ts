@@ -1,9 +1,9 @@
 /** This release, and the oldest one whose members it works with. */
 
-export const release = '0.7.0';
+export const release = '0.8.0';
 
 /** The previous release. The peer handshake rejects older members, so no other code needs to allow for them. */
-export const oldestPeerRelease = '0.6.0';
+export const oldestPeerRelease = '0.7.0';
 
 export function isSupportedPeerRelease(peerRelease: string): boolean {
   return toNumber(peerRelease) >= toNumber(oldestPeerRelease);

@@ -11,7 +11,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const cache = join(root, '.cache', 'releases');
 
 /** The oldest release whose members run beside this one's. */
-export const previousRelease = { release: '0.6.0', commit: 'c6139b025e8d1233960cb5b5fd8a39fce753752a' } as const;
+export const previousRelease = { release: '0.7.0', commit: '2266871933860b78a09198a97dfddb9326587ed6' } as const;
 
 /** The time limit for a hook that builds a commit. */
 export const buildTimeoutMs = 600_000;

@@ -1,5 +1,5 @@
 # Built from cluster/containers/Dockerfile and pushed to a registry that the nodes can reach.
-image: leasehold:0.7.0
+image: leasehold:0.8.0
 # For example, [{name: registry}].
 imagePullSecrets: []
 

@@ -15,7 +15,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: reader
-      image: leasehold:0.7.0
+      image: leasehold:0.8.0
       # Exits after an hour, because backup jobs on other nodes cannot mount the volume meanwhile.
       command: [sleep, "3600"]
       securityContext:

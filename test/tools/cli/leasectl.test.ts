@@ -115,7 +115,7 @@ describe('simple output', () => {
       'member list',
       'f693f74fd84ada81, started, e1, http://127.0.0.1:47380, http://127.0.0.1:47379, false\nff, unstarted, , http://a:1,http://b:2, , true\n',
     ],
-    ['version', 'leasectl version: 0.7.0\nAPI version: 3.7\n'],
+    ['version', 'leasectl version: 0.8.0\nAPI version: 3.7\n'],
   ])('%s', async (line, out) => {
     expect(await run(...line.split(' '))).toEqual({ code: 0, out, err: '' });
   });

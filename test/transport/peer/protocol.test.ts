@@ -10,29 +10,29 @@ import { startSilentMember } from './silent-member.ts';
 
 const identity = 'e457100c000000000200000000000000010000000000000003070000000000000000';
 const url = '0e687474703a2f2f6e323a32333830';
-const rest = '8080a0400400000000000000000261620101060000000000000001010101e80701';
+const restOf060 = '8080a0400400000000000000000261620101060000000000000001010101e80701';
+const restOf070 = '000400000000000000000261620001060000000000000000000000e80700';
 /** The hello of member 2, as each release encodes it. */
 const hellos = {
   '0.1.0': Buffer.from(`4c48706565720d0a01${identity}`, 'hex'),
-  '0.5.0': Buffer.from(`4c48706565720d0a02${identity}010705${url}05302e352e30${rest}`, 'hex'),
-  '0.6.0': Buffer.from(`4c48706565720d0a02${identity}010805${url}05302e362e30${rest}`, 'hex'),
+  '0.6.0': Buffer.from(`4c48706565720d0a02${identity}010805${url}05302e362e30${restOf060}`, 'hex'),
+  '0.7.0': Buffer.from(`4c48706565720d0a02${identity}000900${url}05302e372e30${restOf070}`, 'hex'),
 };
 const remedy = `has met one of leasehold ${release}, which runs only beside ${oldestPeerRelease} or later; restart all older members with ${release}`;
 
-test('the hello has the layout of the previous release, with zeros in the unused fields', () => {
+test('the hello has the bytes of the previous release', () => {
   const hello = {
     ...{ clusterId: testCluster, member: 2n, target: 1n, boot: 3, token: 7n, earlierTokens: [6n], purpose: 'messages' },
-    ...{ newestFormat: 8, url: 'http://n2:2380', release: '0.6.0', membershipVersion: 4 },
+    ...{ newestFormat: 9, url: 'http://n2:2380', release: '0.7.0', membershipVersion: 4 },
     ...{ challenge: undefined, proof: 'ab', clockMs: 1_000 },
   } as const;
-  expect(readHello(hellos['0.6.0'])).toEqual(hello);
-  const fields = `000800${url}05302e362e30000400000000000000000261620001060000000000000000000000e80700`;
-  expect(encodeHello(hello).subarray(9).toString('hex')).toBe(`4c48706565720d0a02${identity}${fields}`);
+  expect(readHello(hellos['0.7.0'])).toEqual(hello);
+  expect(encodeHello(hello).subarray(9)).toEqual(hellos['0.7.0']);
 });
 
 test.each([
-  ['0.5.9', false],
-  ['0.6.0', true],
+  ['0.6.9', false],
+  ['0.7.0', true],
   ['0.10.0', true],
   ['1.0.0-rc.1', true],
   ['', false],
@@ -43,7 +43,7 @@ test.each([
 
 test.each([
   ['0.1.0', 'a member of peer protocol 1'],
-  ['0.5.0', 'a member of leasehold 0.5.0'],
+  ['0.6.0', 'a member of leasehold 0.6.0'],
 ] as const)('a dialer of %s is rejected with the remedy, on both sides', async (old, cause) => {
   const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }]);
   a.peers.start(1);
@@ -57,7 +57,7 @@ test.each([
 });
 
 test('an older member that is dialed is rejected, and gets neither secrets nor messages', async () => {
-  const old = await startSilentMember({ release: '0.5.0' });
+  const old = await startSilentMember({ release: '0.6.0' });
   const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
   a.peers.start(1);
   a.sendNumber(2n, 1);

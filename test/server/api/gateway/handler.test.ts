@@ -26,7 +26,7 @@ const fetchPage = (path: string, method = 'GET', body = ''): Promise<[number, st
 test('/version reports the etcd version and the leasehold version', async () => {
   expect(await fetchPage('/version')).toEqual([
     200,
-    '{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0","leasehold":"0.7.0"}',
+    '{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0","leasehold":"0.8.0"}',
     'application/json',
   ]);
 });
