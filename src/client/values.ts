@@ -3,8 +3,12 @@
  * with code `invalid_argument`.
  */
 import { invalidArgument } from './errors.ts';
+import { explainAmbiguousLength, parseLengthMs } from './lengths.ts';
 
-/** Milliseconds, or a number with a unit: `'500ms'`, `'10s'`, `'5m'`, `'1h'`, `'2d'`. */
+/**
+ * Milliseconds, or numbers with units: `'500ms'`, `'10s'`, `'1d12h'`, `'1w'`, `'90 minutes'`, `'1 day 02:00:00'`. A day
+ * has 24 hours. Months and years are refused, because they differ in length.
+ */
 export type Duration = number | string;
 /** A lease id: a bigint, or a string of decimal digits or of hex digits after `0x`. Never a number: ids exceed 2^53. */
 export type LeaseIdLike = bigint | string;
@@ -13,20 +17,14 @@ export type KeyLike = string | Uint8Array;
 /** A value to store; strings are encoded as UTF-8. */
 export type ValueLike = string | Uint8Array;
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
 /** Converts a duration to milliseconds. `name` is its name in errors. */
 export function durationMs(duration: Duration, name: string): number {
-  const ms = typeof duration === 'string' ? parseDurationMs(duration) : duration;
-  if (Number.isFinite(ms) && ms >= 0) return ms;
+  const ms = typeof duration === 'string' ? parseLengthMs(duration) : duration;
+  if (ms !== undefined && Number.isFinite(ms) && ms >= 0) return ms;
   const given = typeof duration === 'number' || typeof duration === 'bigint' ? duration : JSON.stringify(duration);
-  throw invalidArgument(`${name} ${given} is not a duration; use milliseconds, or '500ms', '10s', '5m', '1h'`);
-}
-
-/** Returns NaN unless `text` is a number with a unit. */
-function parseDurationMs(text: string): number {
-  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
-  return Number(amount) * (unitMs[unit] ?? Number.NaN);
+  const ambiguity = typeof duration === 'string' ? explainAmbiguousLength(duration) : undefined;
+  const remedy = ambiguity ?? "use milliseconds, or '500ms', '10s', '5m', '1h'";
+  throw invalidArgument(`${name} ${given} is not a duration; ${remedy}`);
 }
 
 /** etcd's protocol uses whole seconds. Fractions are rounded up, so that a lease is never shorter than requested. */

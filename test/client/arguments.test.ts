@@ -21,7 +21,7 @@ const mistakes = [
   ...[[], ['a', 1], ['a', ''], [['a']]].map((names) => [(c) => c.lock(names, work), /client\.lock\(\['account/]),
   [(c) => c.lock('a', 'b', work), /argument 2 is a string.*client\.lock\(names/],
   [(c) => c.lock('a', { maxHold: 0 }, work), /maxHold: '5m'/],
-  [(c) => c.lock('a', { maxHold: '5 minutes' }, work), /maxHold "5 minutes" is not a duration/],
+  [(c) => c.lock('a', { maxHold: '5 months' }, work), /maxHold "5 months" is not a duration/],
   [(c) => c.once('a', work), /argument 2 is a function.*client\.once\(job, \{ cron/],
   [(c) => c.once('a', '1h', work), /argument 2 is a string.*client\.once\(/],
   [(c) => c.once('a', { every: '1h' }), /argument 3 is missing/],

@@ -190,7 +190,7 @@ test.each([
   ['run', { at: at('01 02:30'), force: true }, 'lies in the future'],
   ['run', { at: 5 }, 'the option at must be a Date'],
   ['pause', { for: 0 }, 'omit it for a pause without an end'],
-  ['pause', { for: '2 hours' }, 'is not a duration'],
+  ['pause', { for: '2 months' }, 'is not a duration'],
   ['pause', { until: 'noon' }, 'there is no option until'],
 ])('%s refuses %j', (method, options, text) =>
   scheduled(async ({ start, other }) => {

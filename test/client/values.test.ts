@@ -21,9 +21,11 @@ test('durations', () => {
   expect(['500ms', '10s', '1.5m', '2h', '1d', 7].map((each) => durationMs(each, 'ttl'))).toEqual([
     500, 10_000, 90_000, 7_200_000, 86_400_000, 7,
   ]);
-  for (const invalid of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY]) {
+  for (const invalid of ['10', '10 x', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY]) {
     expect(() => durationMs(invalid, 'ttl')).toThrow(/^ttl .* is not a duration/);
   }
+  expect(durationMs('1 day 02:00:00', 'ttl')).toBe(26 * 3_600_000);
+  expect(() => durationMs('1 month', 'ttl')).toThrow('ttl "1 month" is not a duration; months and years differ');
   expect(['1ms', '1s', '1001ms'].map(ttlSeconds)).toEqual([1n, 1n, 2n]);
   expect(() => ttlSeconds(0)).toThrow(/not positive/);
 });

@@ -8,6 +8,7 @@ import {
   parseDurationMs,
   type UnknownFlag,
 } from '../../base/argv.ts';
+import { parseLengthMs } from '../../client/lengths.ts';
 import { generalError } from './exit.ts';
 import { parseInt64, quoteGo } from './output/go-format.ts';
 
@@ -72,9 +73,9 @@ export function parseSeconds(text: string): bigint {
   return BigInt(ms === undefined ? text : Math.ceil(ms / 1_000));
 }
 
-/** Parses a duration, or a whole number of days. */
+/** Parses a length as the library does, or in Go's syntax, in which 0 needs no unit. */
 export function parsePeriodMs(text: string): number | undefined {
-  return parseDurationMs(text.replace(/^(\d{1,5})d$/, (_, days) => `${days * 24}h`));
+  return parseLengthMs(text) ?? parseDurationMs(text);
 }
 
 function describeInvalidValue(kind: FlagKind, text: string): string | undefined {
