@@ -50,6 +50,8 @@ export const recordings: readonly Recording[] = [
   { name: 'format-7', format: 7, commit: '9470ffd3735fd0bccfb7077c7d7744b3ec49a7b6', hasBackup: true },
   { name: 'format-8', format: 8, commit: '305a40709625eb7da9d6c920874727d4bba0becc', hasBackup: true },
   { name: 'format-9', format: 9, commit: '81bfc934e8d2404228c9abb4a355f59312645a4a', hasBackup: true },
+  // Release 0.7.0.
+  { name: 'format-9-release', format: 9, commit: '2266871933860b78a09198a97dfddb9326587ed6', hasBackup: true },
 ];
 
 /** The contents of a recording's JSON file. */
