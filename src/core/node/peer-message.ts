@@ -93,7 +93,7 @@ export interface DigestMismatch extends Envelope {
   readonly agreed: boolean;
 }
 
-/** The messages for corruption detection. Release 0.1 cannot decode them. */
+/** The messages for corruption detection. */
 export type DigestMessage = DigestRequest | DigestResponse | DigestMismatch;
 
 export function isDigestMessage(message: PeerMessage): message is DigestMessage {

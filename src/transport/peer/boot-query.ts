@@ -123,8 +123,6 @@ export async function queryUntilDecided(
 
 export function writeBootQueryResponse(writer: ByteWriter, response: BootQueryResponse): void {
   writer.varint(response.knownBoot);
-  // `oldestPeerRelease` rejects a response without this unused byte.
-  writer.u8(0);
 }
 
 /** Undefined if the bytes are malformed. Ignores trailing fields. */

@@ -181,9 +181,8 @@ export class RaftReceiver {
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#node.onLinkLost(member);
     this.#owner.onLinkUp(hello);
-    // When the cluster's CA is replaced, this connection is soon closed, so the dialer is asked to move to a new one. A
-    // member of 0.6 does not know `redial` and would close at once, so that a leader would lose all its links together.
-    if (!hello.release.startsWith('0.6.')) void channel.distrusted.then(() => channel.write('redial', () => {}));
+    // When the cluster's CA is replaced, this connection is soon closed, so the dialer is asked to move to a new one.
+    void channel.distrusted.then(() => channel.write('redial', () => {}));
     void channel.stopped.then(() => {
       if (this.#context.local.isMember(member)) {
         this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);

@@ -118,7 +118,8 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   for (const token of earlierTokens) writer.u64(token);
   writer.raw(new Uint8Array(4));
   writer.varint(hello.clockMs ?? 0);
-  // `oldestPeerRelease` rejects a hello without this last byte.
+  // Without this last byte, a member of 0.6 or older rejects the hello as malformed and does not send its own. The
+  // dialer could then not tell the operator that the release is too old.
   writer.u8(0);
 }
 

@@ -275,10 +275,7 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.varint(report.appliedTerm);
   if (report.space === undefined) return;
   writeSpace(writer, report.space);
-  if (report.wallMs === undefined) return;
-  writer.varint(report.wallMs);
-  // An unused flag, which the previous release still expects.
-  writer.bool(false);
+  if (report.wallMs !== undefined) writer.varint(report.wallMs);
 }
 
 function writeSpace(writer: ByteWriter, space: SpaceStatus): void {
@@ -322,7 +319,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
 
 function readWallMs(reader: ByteReader): number {
   const wallMs = reader.varint();
-  // Skip the unused flag that `writeHealth` appends.
+  // Skip the unused flag that a member of 0.7 appends.
   if (reader.remaining > 0) reader.bool();
   return wallMs;
 }

@@ -50,8 +50,18 @@ test('truncated messages and trailing bytes are rejected', () => {
     for (let length = 0; length < Math.min(shortest.length, 400); length++) {
       expect(decodePeerMessage(bytes.subarray(0, length), true).ok, `${type} cut at ${length}`).toBe(false);
     }
-    expect(decodePeerMessage(Buffer.concat([bytes, Buffer.of(0)]), true).ok, `${type} and a byte`).toBe(false);
+    // A health report may end in an unused flag.
+    const trailing = Buffer.alloc(type === 'health' ? 2 : 1);
+    expect(decodePeerMessage(Buffer.concat([bytes, trailing]), true).ok, `${type} and a byte`).toBe(false);
   }
+});
+
+test('a health report with the unused flag of 0.7 is read as one without it', () => {
+  const space = { capacityBytes: 1, safeCapacityBytes: 2, diskCapacityBytes: 3, quotaBytes: 4, rejectedBytes: 5 };
+  const message = { ...anyMessageOfType(new Prng(seed, 'flag'), 'health', 1n, 2n), appliedTerm: 1, space, wallMs: 1 };
+  const bytes = encodePeerMessage(message);
+  expect(decodePeerMessage(Buffer.concat([bytes, Buffer.of(0)]), true)).toEqual({ ok: true, message });
+  expect(decodePeerMessage(bytes, true)).toEqual({ ok: true, message });
 });
 
 test('200,000 mutated messages never throw, and those that decode can be encoded', () => {
