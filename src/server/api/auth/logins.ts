@@ -9,8 +9,7 @@
  */
 import { hash as digest, randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../../base/bytes.ts';
-import { authChange } from '../../../core/store/commands/auth-change.ts';
-import { type Caller, internalCaller } from '../../../core/store/commands/caller.ts';
+import type { Caller } from '../../../core/store/commands/caller.ts';
 import { RpcError } from '../../../transport/rpc/status.ts';
 import type { CallContext } from '../call-context.ts';
 import { fetchPeerReport } from '../cluster/look.ts';
@@ -178,16 +177,7 @@ export class Logins {
   async #createTokenKey(ctx: CallContext): Promise<void> {
     // The command has no caller, because only then does its entry name the right data format.
     const ownCtx = { signal: ctx.signal, timeoutMs: ctx.timeoutMs };
-    const key = randomBytes(32);
-    let outcome = await this.#member.propose({ type: 'addTokenKey', key }, ownCtx);
-    // During a rolling upgrade, members of 0.6 cannot read that command, and no login would work here. They add the key
-    // with `enable`, which undoes a simultaneous `auth disable`. So it is used only beside them.
-    if (!outcome.ok && outcome.reason === 'oldMember') {
-      outcome = await this.#member.propose(authChange('enable', { secret: key }), {
-        ...ownCtx,
-        caller: internalCaller,
-      });
-    }
+    const outcome = await this.#member.propose({ type: 'addTokenKey', key: randomBytes(32) }, ownCtx);
     if (!outcome.ok) throw rejectionError(outcome.reason);
     await this.#member.barrier(ctx);
   }
