@@ -168,7 +168,7 @@ export class Node {
       appliedTerm: this.#machine.appliedTerm,
       space: this.space.status,
     }));
-    this.recovery = new Recovery(options.revisions, raft, ports.peers, this.#clock);
+    this.recovery = new Recovery(options.revisions, raft, this.#clock);
     this.#skips = new Skips(options, raft, ports, this.health, this.recovery);
     this.space = new Space(options, raft, ports, this.health, () => this.#machine);
     this.#leaderTasks = this.#createLeaderTasks();

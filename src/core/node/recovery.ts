@@ -2,9 +2,8 @@
  * Decides when the wait after a recovery begins and ends; `core/state/recovery-wait.ts` has its effects. Every member
  * counts the wait down, so that a new leader continues it. The leader also records the longest TTL that a lock has had,
  * because a backup may be taken while no such lock is held.
- * Invariants: S16 (a recovery waits for the TTLs), D5 (formats are declared before use).
+ * Invariants: S16 (a recovery waits for the TTLs).
  */
-import { waitDataFormat } from '../../base/data-format.ts';
 import type { LessorClock } from '../lessor/primary/clock.ts';
 import type { Term } from '../raft/entry.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -12,7 +11,6 @@ import { longestLockTtlMs } from '../state/lock/lock-leases.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { BeginWait, Command, RecordLockTtl, ShortenWait } from '../store/commands/command.ts';
 import type { RevisionOptions } from './options.ts';
-import type { PeersPort } from './ports.ts';
 
 /** The default TTL of our locks. No recovery waits less, so shorter TTLs need no record. */
 export const recoveryWaitMsMin = 15_000;
@@ -36,7 +34,6 @@ export type WaitPlan = Omit<BeginWait, 'type' | 'timeMs'>;
 export class Recovery {
   readonly #options: RevisionOptions | undefined;
   readonly #raft: Raft;
-  readonly #peers: PeersPort;
   readonly #clock: Pick<LessorClock, 'hostMs'>;
   /** The stored time left, the recovery that it belongs to, and when this member first saw the two. */
   #seen = { leftMs: 0, revision: 0, atMs: 0 };
@@ -45,10 +42,9 @@ export class Recovery {
   #longestLockTtlMs = recoveryWaitMsMin;
   #nextCommandMs = 0;
 
-  constructor(options: RevisionOptions | undefined, raft: Raft, peers: PeersPort, clock: Pick<LessorClock, 'hostMs'>) {
+  constructor(options: RevisionOptions | undefined, raft: Raft, clock: Pick<LessorClock, 'hostMs'>) {
     this.#options = options;
     this.#raft = raft;
-    this.#peers = peers;
     this.#clock = clock;
   }
 
@@ -125,18 +121,6 @@ export class Recovery {
   #recordLockTtl({ scalars }: StateMachine): RecordLockTtl | undefined {
     const ttlMs = this.#longestLockTtlMs;
     if (ttlMs <= recoveryWaitMsMin || ttlMs <= scalars.get('lockTtlMs')) return undefined;
-    return scalars.get('format') >= waitDataFormat || this.#areAllUpgraded()
-      ? { type: 'recordLockTtl', ttlMs }
-      : undefined;
-  }
-
-  /** The first record raises the data format, which would shut out a member of the previous release that is down. */
-  #areAllUpgraded(): boolean {
-    const { id, configuration } = this.#raft;
-    const peers = this.#peers;
-    if (peers.supportedFormat === undefined) return true;
-    return [...configuration.voters, ...configuration.learners].every(
-      (member) => member === id || (peers.supportedFormat?.(member) ?? 0) >= waitDataFormat,
-    );
+    return { type: 'recordLockTtl', ttlMs };
   }
 }

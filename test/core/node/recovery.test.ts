@@ -84,14 +84,11 @@ test('an operator ends the wait, and a late record of the time left does not bri
   expect(attempt(harness, lock(7n))).toBe('ok');
 });
 
-test.each([8, undefined])('a long TTL is recorded only once a member with format %s is upgraded', (format) => {
+test('the long TTL of a lock is recorded, although a member is absent', () => {
   const harness = lead(createMember([grant(5n, 45_000), grant(6n, 90_000)]));
-  const recorded = () => advance(harness, 500).node.machine.scalars.get('lockTtlMs');
-  harness.formats.set(3n, format);
+  harness.formats.delete(3n);
   for (const command of [lock(5n), leased('cache', 6n)]) attempt(harness, command);
-  expect(recorded()).toBe(0);
-  harness.formats.set(3n, 9);
-  expect(recorded()).toBe(45_000);
+  expect(advance(harness, 500).node.machine.scalars.get('lockTtlMs')).toBe(45_000);
 });
 
 test('locks with the default TTL leave the data format as it is', () => {

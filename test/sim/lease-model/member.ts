@@ -89,7 +89,7 @@ export class ModelMember {
       this.clock,
       new LeaseHistory(),
       new HistoryLimit({ report: () => undefined }),
-      new Recovery(undefined, raft, { send: () => undefined }, { hostMs: 0 }),
+      new Recovery(undefined, raft, { hostMs: 0 }),
     );
     this.proposer = this.createProposer(new Proposals(id, 1, 1_000));
   }
