@@ -73,9 +73,7 @@ test.each([
     const { starts } = checks;
     await join('f', 'new');
     await expect.poll(() => checks.starts, soon).toBeGreaterThanOrEqual(starts + 3 * 3);
-    // An old planner ignores the failures, and the instance keeps trying.
-    if (second === 'old') broken.clear();
-    await expectOwners(second === 'old' ? 'bdef' : 'bde');
+    await expectOwners('bde');
     await Promise.all([...instances.values()].map(({ group }) => group.close()));
     expect(violations).toEqual([]);
   },
