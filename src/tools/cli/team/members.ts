@@ -43,7 +43,6 @@ export async function lookAtMembers(context: Context): Promise<readonly MemberLo
   return (await context.call('look', {}, 'read')).members;
 }
 
-/** A member of release 0.6.0 reports none. */
 export async function readTeamSizes(context: Context): Promise<readonly TeamSize[]> {
   return (await context.call('look', { teamSizes: true }, 'read')).teamSizes;
 }
