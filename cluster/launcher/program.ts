@@ -8,7 +8,8 @@ import { fileURLToPath } from 'node:url';
 import pc from 'picocolors';
 import { shell } from '../../src/base/shell.ts';
 import { isUnderNohup } from '../../src/platform/hangup.ts';
-import { hasParentExited, shutdownSignals } from '../../src/platform/shutdown.ts';
+import { stopSignals } from '../../src/platform/process-tree.ts';
+import { hasParentExited } from '../../src/platform/shutdown.ts';
 import { start } from './start.ts';
 
 const binPath = (name: string): string => fileURLToPath(new URL(`../bin/${name}`, import.meta.url));
@@ -24,7 +25,7 @@ function onSignal(signal: NodeJS.Signals): void {
   if (!stop.signal.aborted) stoppedMs = performance.now();
   (performance.now() - stoppedMs > duplicateMsMax ? stopNow : stop).abort(signal);
 }
-for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
+for (const signal of stopSignals) {
   if (signal === 'SIGHUP' && isUnderNohup()) process.on(signal, () => undefined);
   else process.on(signal, onSignal);
 }

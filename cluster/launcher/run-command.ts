@@ -6,7 +6,8 @@ import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { onAbort } from '../../src/client/abort.ts';
 import { findProgram } from '../../src/platform/find-program.ts';
-import { hasControllingTerminal, treeEnvironment } from '../../src/platform/process-tree.ts';
+import { watchGroupSignals } from '../../src/platform/group-signals.ts';
+import { treeEnvironment } from '../../src/platform/process-tree.ts';
 import { type JobState, Supervision } from '../../src/tools/cli/lock/supervision.ts';
 import type { StartContext } from './context.ts';
 import { showTail } from './output.ts';
@@ -20,7 +21,7 @@ export interface CommandOptions {
   readonly memberFlags: readonly string[];
 }
 
-/** How long the command has to exit after Ctrl-C, and again after SIGTERM. */
+/** How long the command has to exit after a signal, and its descendants after its exit. */
 const graceMs = 5_000;
 /** The exit statuses of a shell for a command that cannot start. */
 const statusOf = { notExecutable: 126, missing: 127 } as const;
@@ -45,7 +46,7 @@ export async function runCommand(options: CommandOptions, context: StartContext)
   const { cluster, env } = temporary;
   context.onStarted(cluster);
   const result = await waitUntilServing(cluster, context);
-  if (context.stop.aborted) return signalStatus(context.stop.reason === 'SIGINT' ? 'SIGINT' : 'SIGTERM');
+  if (context.stop.aborted) return signalStatus(signalOf(context.stop) ?? 'SIGTERM');
   if (result?.type !== 'serving') return 1;
   context.logError(context.colors.dim(`leasehold: a temporary cluster serves at ${cluster.endpoints.join()}`));
   // The logs are deleted with the data.
@@ -78,16 +79,24 @@ async function supervise(
     state = { ...state, ...change };
     supervision.update(state);
   };
-  onAbort(stop, () => {
-    // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short.
-    const delayMs = stop.reason === 'SIGINT' && hasControllingTerminal() ? graceMs : 0;
-    setTimeout(update, delayMs, { stop: 'interrupted' }).unref();
-  });
+  using group = watchGroupSignals();
+  const passSignalOn = async (signal: NodeJS.Signals | undefined): Promise<void> => {
+    const hasReachedGroup = signal !== undefined && (await group.hasReachedGroup());
+    if (state.stop === undefined) update({ stop: signal ?? 'SIGTERM', hasReachedGroup });
+  };
+  let signalPassed: Promise<void> | undefined;
+  onAbort(stop, () => (signalPassed = passSignalOn(signalOf(stop))));
   onAbort(stopNow, () => update({ stop: 'lost', deadline: { monotonicMs: 0, wallMs: 0 } }));
   const status = await exited;
-  update({ stop: 'interrupted', exited: true });
+  await signalPassed;
+  update({ stop: state.stop ?? 'SIGTERM', exited: true });
   await treeExited.promise;
   return status;
+}
+
+/** Undefined if the launcher stops for another reason, such as the exit of npm. */
+function signalOf({ reason }: AbortSignal): NodeJS.Signals | undefined {
+  return typeof reason === 'string' ? (reason as NodeJS.Signals) : undefined;
 }
 
 function signalStatus(signal: NodeJS.Signals): number {

@@ -18,6 +18,10 @@ export interface TreeMember {
   readonly pid: number;
   /** Whether it has left the command's Unix session. */
   readonly isDaemon: boolean;
+  /** The PID of its parent, on Unix. */
+  readonly parent?: number | undefined;
+  /** Whether it is in the Unix process group of the tree's owner. */
+  readonly isInOwnerGroup?: boolean;
 }
 
 /** A command and all its descendants. Implemented by `UnixProcessTree` and `WindowsProcessTree`. */
@@ -26,6 +30,8 @@ export interface ProcessTree {
   scan(): readonly TreeMember[];
   /** Asks the processes of the last scan to exit. Absent on Windows, which has no equivalent of SIGTERM. */
   terminate?(): void;
+  /** Sends a stop signal to one process of the last scan. Absent on Windows too. */
+  signal?(pid: number, signal: NodeJS.Signals): void;
   /** Kills the processes of the last scan. */
   kill(): void;
 }

@@ -39,25 +39,34 @@ export class UnixProcessTree implements ProcessTree {
       for (const pid of this.#members.keys()) if (!signalPid(pid, 0)) this.#members.delete(pid);
     }
     const commandSessions = [undefined, this.#id.leader, this.#id.root, this.#owner?.session];
-    return [...this.#members].map(([pid, { session }]) => ({ pid, isDaemon: !commandSessions.includes(session) }));
+    return [...this.#members].map(([pid, { parent, group, session }]) => ({
+      pid,
+      parent,
+      isDaemon: !commandSessions.includes(session),
+      isInOwnerGroup: group !== undefined && group === this.#owner?.group,
+    }));
   }
 
   terminate(): void {
-    this.#signal('SIGTERM');
+    for (const target of this.#targets()) this.signal(target, 'SIGTERM');
+  }
+
+  signal(pid: number, signal: NodeJS.Signals): void {
+    signalPid(pid, signal);
     // A stopped process handles the signal only once it continues.
-    this.#signal('SIGCONT');
+    signalPid(pid, 'SIGCONT');
   }
 
   kill(): void {
-    this.#signal('SIGKILL');
+    for (const target of this.#targets()) signalPid(target, 'SIGKILL');
   }
 
-  /** Signals each process once. Whole groups are preferred, because they include children created since the scan. */
-  #signal(signal: NodeJS.Signals): void {
+  /** Covers each process once. Whole groups are preferred, because they include children created since the scan. */
+  #targets(): ReadonlySet<number> {
     const targets = [...this.#members].map(([pid, { group = 0, session = 0 }]) =>
       group > 1 && this.#sessions.has(session) ? -group : pid,
     );
-    for (const target of new Set(targets)) signalPid(target, signal);
+    return new Set(targets);
   }
 
   #update(table: readonly ProcessInfo[]): void {

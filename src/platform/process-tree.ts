@@ -32,7 +32,7 @@ export function openTree(id: TreeId): ProcessTree {
 }
 
 /** Under `nohup` the terminal does not count, because its hangup must not reach the command. */
-export function hasControllingTerminal(): boolean {
+function hasControllingTerminal(): boolean {
   if (isWindows || isUnderNohup()) return false;
   try {
     closeSync(openSync('/dev/tty', constants.O_RDONLY | constants.O_NONBLOCK));

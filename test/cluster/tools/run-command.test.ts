@@ -6,6 +6,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { root } from '../../../scripts/steps.ts';
 import { tempDir } from '../../support/temp.ts';
@@ -109,6 +110,23 @@ describe('with more time', { tags: ['slow'], ...patience }, () => {
     await run.printed('holding');
     run.child.kill('SIGTERM');
     expect(await run.ended()).toBe(5);
+  });
+
+  test.each([
+    ['SIGINT', 'the launcher', ['command SIGINT']],
+    ['SIGQUIT', 'the launcher', ['command SIGQUIT']],
+    ['SIGTERM', 'the launcher', ['command SIGTERM']],
+    ['SIGTERM', 'its group', ['command SIGTERM', 'worker SIGTERM']],
+  ])('%s to %s arrives once, as %j', async (signal, target, lines) => {
+    const run = start(one('node', join(root, 'test/tools/cli/lock/draining-process.mjs')));
+    await run.printed('ready');
+    process.kill(target === 'its group' ? -run.child.pid : run.child.pid, signal);
+    for (const line of lines) await run.printed(line);
+    await sleep(300);
+    expect(run.stdout.trim().split('\n').slice(1).toSorted()).toEqual(lines);
+    run.child.stdin.end();
+    expect(await run.ended()).toBe(0);
+    expect(run.stdout).toContain('worker SIGTERM');
   });
 
   test('a command that ignores SIGTERM is killed', async () => {

@@ -4,8 +4,8 @@
  * a separate process, the supervisor (`supervision.ts`), stops the tree before the lease can expire.
  *
  * This file starts the command, sends the supervisor a `JobState` with the lease's deadline and any reason to stop
- * early, and prints the events that the supervisor reports. The reason is `interrupted`, or `lost` if the lock is lost
- * or `--max-hold` has passed. After such a stop, SIGKILL follows SIGTERM by `--grace` (`graceMs`).
+ * early, and prints the events that the supervisor reports. The reason is the signal that leasectl got, SIGTERM after
+ * `--max-hold`, or `lost`. After such a stop, SIGKILL follows the first signal by `--grace` (`graceMs`).
  *
  * Each renewal of the lease postpones the deadline. If renewals fail, the times are counted back from the expiry, and
  * the grace is the shorter `expiryGraceMs`, because it comes out of the TTL. With the default TTL of 10 s:
@@ -15,7 +15,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../../client/abort.ts';
 import { systemClock } from '../../../client/clock.ts';
-import { hasControllingTerminal, needsSession, treeEnvironment } from '../../../platform/process-tree.ts';
+import { watchGroupSignals } from '../../../platform/group-signals.ts';
+import { needsSession, treeEnvironment } from '../../../platform/process-tree.ts';
 import type { ChildFailure } from '../child.ts';
 import type { Context } from '../context.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
@@ -39,7 +40,7 @@ export const commandFlags: readonly Flag[] = [
   valueFlag('ttl', '10', 'How long the lock outlives a failed holder: seconds, or a duration', 'seconds'),
   valueFlag('max-hold', '0', 'Stop the command and release the lock after this time; 0 is unlimited', 'duration'),
   valueFlag('label', '', 'Text that lists show beside the host and process ID'),
-  valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
+  valueFlag('grace', '5s', 'Time that the command has to stop, before SIGKILL', 'duration'),
   switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
 ];
 
@@ -105,7 +106,7 @@ class Job {
     const { pid, ended } = await launcher.start({ argv, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });
     const finishMaxHold = maxHoldMs === undefined ? undefined : this.#startMaxHold(maxHoldMs);
-    const failure = await this.#supervise(ended);
+    const failure = await this.#supervise(ended, launcher);
     finishMaxHold?.();
     if (this.#loss !== undefined) {
       await this.#loss;
@@ -125,7 +126,8 @@ class Job {
     let isExceeded = false;
     let timer = systemClock.after(ms, () => {
       isExceeded = true;
-      this.#stopAsLost(async () => maxHoldReason(ms));
+      this.#stopWith('SIGTERM');
+      this.#reportLoss(async () => maxHoldReason(ms));
       timer = systemClock.after(this.#state.graceMs + unkillableMs, giveUpLock);
     });
     return () => {
@@ -157,28 +159,21 @@ class Job {
   }
 
   /** Keeps the supervisor informed until the command has `ended`, and the rest of its tree has exited too. */
-  async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
+  async #supervise(ended: Promise<ChildFailure | undefined>, { leader }: Launcher): Promise<ChildFailure | undefined> {
     const { interrupted } = this.#context;
-    const sharesTerminal = hasControllingTerminal();
-    const stop = (): void => this.#update({ stop: 'interrupted' });
-    const sendDeadline = (): void => this.#update({});
-    let delayedStop: NodeJS.Timeout | undefined;
+    // A command in a session of its own is not in leasectl's process group.
+    using group = leader === undefined ? watchGroupSignals() : undefined;
+    const passSignalOn = async (): Promise<void> => this.#stopWith(interrupted.reason, await group?.hasReachedGroup());
+    let signalPassed: Promise<void> | undefined;
     const treeExited = this.#supervisor.watch((event) => this.#onEvent(event));
-    const timer = setInterval(sendDeadline, updateIntervalMs);
+    const timer = setInterval(() => this.#update({}), updateIntervalMs);
     const subscriptions = [
-      onAbort(interrupted, () => {
-        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short,
-        // so the command first gets half of `--grace` to exit by itself.
-        const commandGotCtrlC = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
-        if (commandGotCtrlC) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
-        else stop();
-      }),
-      onAbort(this.#holder.held.signal, () => this.#stopAsLost(() => lossReason(this.#holder))),
+      onAbort(interrupted, () => (signalPassed = passSignalOn())),
+      onAbort(this.#holder.held.signal, () => this.#stopAsLost()),
     ];
     const failure = await ended;
-    // The command's own cleanup is over, so after an interrupt the rest of its tree is stopped without that delay.
-    clearTimeout(delayedStop);
-    if (interrupted.aborted) stop();
+    // A command that exits by itself may leave daemons, so the supervisor must learn of a stop first.
+    await signalPassed;
     this.#update({ exited: true });
     await treeExited;
     clearInterval(timer);
@@ -214,9 +209,14 @@ class Job {
     }
   }
 
-  #stopAsLost(reason: () => Promise<string>): void {
+  /** Has no effect if the tree is already being stopped. */
+  #stopWith(signal: NodeJS.Signals, hasReachedGroup = false): void {
+    if (this.#state.stop === undefined) this.#update({ stop: signal, hasReachedGroup });
+  }
+
+  #stopAsLost(): void {
     this.#update({ stop: 'lost' });
-    this.#reportLoss(reason);
+    this.#reportLoss(() => lossReason(this.#holder));
   }
 
   /** Prints only the first reason. */

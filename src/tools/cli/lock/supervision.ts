@@ -13,14 +13,16 @@ export interface JobState {
   readonly tree: TreeId;
   /** When to send SIGKILL. Each renewal of the lease postpones it. */
   readonly deadline: Deadline;
-  /** Time between SIGTERM and SIGKILL. */
+  /** Time between the first signal and SIGKILL. */
   readonly graceMs: number;
   /** How long before the deadline to send SIGTERM. */
   readonly expiryGraceMs: number;
   /** Whether background processes may outlive a command that exits by itself. */
   readonly leaveBackground: boolean;
-  /** Why the tree must stop, if it must. The reason matters only where there is no SIGTERM (`#duePhase`). */
-  readonly stop?: 'interrupted' | 'lost';
+  /** Set if the tree must stop: to the signal for the command while the lock is safe, and otherwise to `lost`. */
+  readonly stop?: NodeJS.Signals | 'lost';
+  /** Whether the processes in the owner's process group already have that signal, as after Ctrl-C. */
+  readonly hasReachedGroup?: boolean;
   /**
    * Whether the command's own process is believed to have exited. It may still run, because this is also set when
    * leasectl, or the process that reports the exit (`launcher.ts`), was killed.
@@ -43,7 +45,9 @@ export interface JobEvent {
 
 type Phase =
   | { readonly type: 'running' }
-  /** Begins with one SIGTERM, when leasectl asks for a stop or the deadline is near. */
+  /** The command gets the signal, and stops its descendants in its own way. The lock is safe. */
+  | { readonly type: 'draining'; readonly graceEndMs: number }
+  /** All processes get SIGTERM, because the lock is not safe or the grace period is nearly over. */
   | { readonly type: 'terminating'; readonly graceEndMs: number }
   /** SIGKILL follows every scan. */
   | { readonly type: 'killing'; readonly sinceMs: number }
@@ -55,18 +59,22 @@ const scanMsMin = 10;
 const scanMsMax = 1_000;
 /** Processes are reported as `background` or `unkillable` only after this long. */
 const reportDelayMs = 1_000;
+/** The part of the grace period that `draining` leaves to `terminating`. */
+const terminatingFraction = 1 / 5;
 
 export class Supervision {
   readonly #listener: (event: JobEvent) => void;
   readonly #reported = new Set<JobEvent['type']>();
   readonly #tree: ProcessTree;
+  /** The processes that got SIGTERM since `draining` began. Many programs skip their cleanup after a second one. */
+  readonly #terminatedPids = new Set<number>();
   #state: JobState;
   #phase: Phase = { type: 'running' };
-  /** The time of the last stop request, exit or phase change. */
+  /** The time of the last stop request, exit, signal or phase change. */
   #backoffStartMs = monotonicMs();
   /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
-  #scannedPids: readonly number[] = [];
+  #scanned: readonly TreeMember[] = [];
   #immediate: NodeJS.Immediate | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -97,65 +105,111 @@ export class Supervision {
    * deadline really passes during a scan, SIGKILL is late, and only `killMarginMs` (deadline.ts) covers that delay.
    */
   #step(): void {
-    const due = this.#duePhase();
+    const isSafe = this.#msUntilUnsafe() > 0;
+    const due = this.#duePhase(isSafe);
     const isKillOverdue = this.#phase.type === 'killing' && monotonicMs() - this.#phase.sinceMs >= reportDelayMs;
     if (due === 'killing') this.#killKnownAtDeadline();
 
-    const processes = this.#tree.scan();
-    this.#scannedPids = processes.map(({ pid }) => pid);
+    this.#scanned = this.#tree.scan();
 
-    this.#enter(due);
+    this.#enter(due, isSafe);
+    if (due === 'draining') this.#terminateOrphans();
     if (due === 'killing') this.#kill(isKillOverdue ? 'unkillable' : 'killed');
-    this.#finishOrScanAgain(this.#pidsToAwait(processes));
+    this.#finishOrScanAgain(this.#pidsToAwait());
+  }
+
+  #scannedPids(): readonly number[] {
+    return this.#scanned.map(({ pid }) => pid);
   }
 
   /** At the deadline there is no time for a scan, so the first SIGKILL goes to the processes of the previous one. */
   #killKnownAtDeadline(): void {
     if (this.#phase.type === 'killing' || msUntil(this.#state.deadline) > 0) return;
-    this.#enter('killing');
+    this.#enter('killing', false);
     this.#kill('killed');
   }
 
-  /** Returns the phase that should apply now. Time ends only `running` and `terminating`. */
-  #duePhase(): Phase['type'] {
-    if (this.#msUntilNextPhase() > 0) return this.#phase.type;
-    if (this.#phase.type === 'terminating' || msUntil(this.#state.deadline) <= 0) return 'killing';
-    // Windows has no SIGTERM. Waiting helps there only after Ctrl-C, which the console also sends to the command.
-    const hasSigterm = this.#tree.terminate !== undefined;
-    return hasSigterm || this.#state.stop === 'interrupted' ? 'terminating' : 'killing';
+  /** Returns the phase that should apply now. */
+  #duePhase(isSafe: boolean): Phase['type'] {
+    const [{ type }, { deadline, hasReachedGroup }] = [this.#phase, this.#state];
+    if (this.#msUntilNextPhase() > 0) return type;
+    if (type === 'terminating' || msUntil(deadline) <= 0) return 'killing';
+    // Windows has no signals to send. Waiting helps there only after Ctrl-C, which the console sends to the command.
+    if (this.#tree.terminate === undefined && !(isSafe && hasReachedGroup)) return 'killing';
+    return type === 'running' && isSafe && this.#state.stop !== undefined ? 'draining' : 'terminating';
   }
 
   #msUntilNextPhase(): number {
-    const [phase, { stop, deadline, expiryGraceMs }] = [this.#phase, this.#state];
-    if (phase.type === 'running') return stop === undefined ? msUntil(deadline) - expiryGraceMs : 0;
-    if (phase.type === 'terminating') return Math.min(msUntil(deadline), phase.graceEndMs - monotonicMs());
-    return Number.POSITIVE_INFINITY;
+    const [phase, { stop, deadline, graceMs }] = [this.#phase, this.#state];
+    if (phase.type === 'running') return stop === undefined ? this.#msUntilUnsafe() : 0;
+    if (phase.type === 'killing' || phase.type === 'done') return Number.POSITIVE_INFINITY;
+    const graceLeftMs = phase.graceEndMs - monotonicMs();
+    if (phase.type === 'draining') return Math.min(this.#msUntilUnsafe(), graceLeftMs - graceMs * terminatingFraction);
+    return Math.min(msUntil(deadline), graceLeftMs);
   }
 
-  /** Moves on to `terminating` or `killing`. It does nothing if `type` is the present phase. */
-  #enter(type: Phase['type']): void {
-    if (type === this.#phase.type) return;
-    if (type === 'terminating') this.#tree.terminate?.();
+  /** The lock is safe until it is lost, or its deadline is so near that all processes need SIGTERM. */
+  #msUntilUnsafe(): number {
+    const { stop, deadline, expiryGraceMs } = this.#state;
+    return stop === 'lost' ? 0 : msUntil(deadline) - expiryGraceMs;
+  }
+
+  /** Moves on to a later phase. It does nothing if `type` is the present one. */
+  #enter(type: Phase['type'], isSafe: boolean): void {
+    const [previous, { stop, graceMs }] = [this.#phase, this.#state];
+    if (type === previous.type) return;
+    if (type === 'draining') this.#signalCommand(stop as NodeJS.Signals);
+    if (type === 'terminating' && previous.type === 'draining') this.#terminateOnce(this.#scanned);
+    else if (type === 'terminating') this.#tree.terminate?.();
     const nowMs = monotonicMs();
+    const graceEndMs = previous.type === 'draining' ? previous.graceEndMs : nowMs + graceMs;
     this.#phase =
-      type === 'terminating' ? { type, graceEndMs: nowMs + this.#state.graceMs } : { type: 'killing', sinceMs: nowMs };
+      type === 'draining' || type === 'terminating' ? { type, graceEndMs } : { type: 'killing', sinceMs: nowMs };
     this.#backoffStartMs = nowMs;
-    if (this.#state.stop === undefined) this.#report('expiring', this.#scannedPids);
+    if (stop === undefined || (!isSafe && stop !== 'lost')) this.#report('expiring', this.#scannedPids());
+  }
+
+  #signalCommand(signal: NodeJS.Signals): void {
+    const { tree, hasReachedGroup } = this.#state;
+    for (const { pid, isInOwnerGroup } of this.#scanned) {
+      const hasSignal = hasReachedGroup && isInOwnerGroup;
+      if (!hasSignal && pid !== tree.root) continue;
+      if (!hasSignal) this.#tree.signal?.(pid, signal);
+      if (signal === 'SIGTERM') this.#terminatedPids.add(pid);
+    }
+  }
+
+  /**
+   * The command is often a script that dies at once, while the program that it has started stops its workers in order.
+   * A signal to those workers would abort their tasks, so a process gets SIGTERM only once its parent has exited too.
+   */
+  #terminateOrphans(): void {
+    const pids = new Set<number | undefined>(this.#scannedPids());
+    if (!pids.has(this.#state.tree.root)) this.#terminateOnce(this.#scanned.filter(({ parent }) => !pids.has(parent)));
+  }
+
+  #terminateOnce(processes: readonly TreeMember[]): void {
+    for (const { pid } of processes) {
+      if (this.#terminatedPids.has(pid)) continue;
+      this.#terminatedPids.add(pid);
+      this.#tree.signal?.(pid, 'SIGTERM');
+      this.#backoffStartMs = monotonicMs();
+    }
   }
 
   #kill(reportAs: 'killed' | 'unkillable'): void {
-    if (this.#scannedPids.length === 0) return;
+    if (this.#scannedPids().length === 0) return;
     this.#tree.kill();
-    this.#report(reportAs, this.#scannedPids);
+    this.#report(reportAs, this.#scannedPids());
   }
 
-  #pidsToAwait(processes: readonly TreeMember[]): readonly number[] {
+  #pidsToAwait(): readonly number[] {
     // Once the tree is being stopped, all must exit.
-    if (this.#phase.type !== 'running') return this.#scannedPids;
+    if (this.#phase.type !== 'running') return this.#scannedPids();
     // All descendants may stay. The command itself may not, and `exited` does not prove that it is gone.
-    if (this.#state.leaveBackground) return this.#scannedPids.filter((pid) => pid === this.#state.tree.root);
+    if (this.#state.leaveBackground) return this.#scannedPids().filter((pid) => pid === this.#state.tree.root);
     // Only daemons may stay, which are descendants that have left the command's POSIX session.
-    return processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
+    return this.#scanned.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
   }
 
   #finishOrScanAgain(awaitedPids: readonly number[]): void {

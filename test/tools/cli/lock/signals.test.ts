@@ -53,6 +53,63 @@ test.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'])(
   },
 );
 
+const drainingPath = fileURLToPath(new URL('draining-process.mjs', import.meta.url));
+
+async function startDraining(args, wrapper = [], endpoints = undefined) {
+  const run = host.leasectl([...args, '--grace=10m', '--', ...wrapper, process.execPath, drainingPath], endpoints);
+  await until(() => run.out.includes('ready'));
+  return run;
+}
+
+test.each([
+  ['SIGTERM', ['lock', 'drain']],
+  ['SIGINT', ['lock', 'drain']],
+  ['SIGHUP', ['lock', 'drain']],
+  ['SIGQUIT', ['lock', 'drain']],
+  ['SIGINT', ['once', 'drain', '--occurrence=x']],
+])('%s to %j reaches only the command, whose worker is stopped when it exits', async (signal, args) => {
+  const run = await startDraining(args);
+  run.child.kill(signal);
+  await until(() => run.out.includes('command')).then(pause);
+  expect(run.out).toBe(`ready\ncommand ${signal}\n`);
+  run.child.stdin.end();
+  await run.closed;
+  expect(run.out).toBe(`ready\ncommand ${signal}\nworker SIGTERM\n`);
+});
+
+test('--max-hold sends SIGTERM only to the command', async () => {
+  const run = await startDraining(['lock', 'limited', '--max-hold=5s']);
+  await until(() => run.out.includes('command')).then(pause);
+  expect(run.out).toBe('ready\ncommand SIGTERM\n');
+  run.child.stdin.end();
+  expect(await run.closed).toBe(1);
+});
+
+test('a program that outlives its script stops its worker itself, and keeps the lock', async () => {
+  const run = await startDraining(['lock', 'wrapped'], ['sh', '-c', '"$@"; true', 'sh']);
+  run.child.kill('SIGTERM');
+  await until(() => run.out.includes('command')).then(pause);
+  expect(run.out).toBe('ready\ncommand SIGTERM\n');
+  expect(await host.client.tryLock('wrapped')).toBeUndefined();
+  run.child.stdin.end();
+  expect([await run.closed, run.out]).toEqual([255, 'ready\ncommand SIGTERM\nworker SIGTERM\n']);
+});
+
+test.each([
+  ['its key was deleted', (name) => host.client.delete({ prefix: `${name}/` }, { withLocks: true })],
+  ['its lease was not renewed', (_, proxy) => proxy.stall()],
+])('if the lock is lost during a stop because %s, the worker is stopped too', async (reason, lose) => {
+  const { proxies, endpoints } = await host.proxies();
+  const run = await startDraining(['lock', reason], [], endpoints);
+  run.child.kill('SIGTERM');
+  await until(() => run.out.includes('command'));
+  await lose(reason, proxies[0]);
+  await until(() => run.out.includes('worker'));
+  run.child.stdin.end();
+  expect([await run.closed, run.out]).toEqual([1, 'ready\ncommand SIGTERM\nworker SIGTERM\n']);
+  expect(run.err).toContain(`lock lost: ${reason}`);
+});
+
 test('a revoked lease is a failure even if the command exits with 0', async () => {
   const run = host.lock([
     'revoked',
@@ -162,12 +219,33 @@ function terminal(ctx) {
 test('in a terminal, the command reads /dev/tty, and Ctrl-C stops its tree', async (ctx) => {
   const { type, shows } = terminal(ctx);
   const script = 'echo ask$((1+1)); read word </dev/tty; (sh worker tty $word &); sleep 100';
-  type(`leasectl lock --grace=500ms tty -- sh -c '${script}' </dev/null; echo code=$?`, 'Enter');
+  type(`leasectl lock --grace=500ms tty -- sh -c '${script}' </dev/null`, 'Enter');
   await shows('ask2');
   type('typed', 'Enter');
   await until(() => host.read('tty').includes('typed'));
   type('C-c');
-  await expectNoOverlap('tty', () => shows('code=255').then(pause));
+  await expectNoOverlap('tty', () => {
+    type('echo code=$?', 'Enter');
+    return shows('code=255').then(pause);
+  });
+});
+
+test.for([
+  ['Ctrl-C', '', ({ type }) => type('C-c'), ['command SIGINT', 'worker SIGINT']],
+  ['Ctrl-\\', '', ({ type }) => type('C-\\'), ['command SIGQUIT', 'worker SIGQUIT']],
+  ['Ctrl-C to a command in another group', 'setsid', ({ type }) => type('C-c'), ['command SIGINT']],
+  ['SIGINT to leasectl alone', '', (_, pid) => process.kill(pid, 'SIGINT'), ['command SIGINT']],
+  ['SIGTERM to the group', '', (_, pid) => process.kill(-pid, 'SIGTERM'), ['command SIGTERM', 'worker SIGTERM']],
+])('in a terminal, %s arrives once', async ([, wrapper, send, lines], ctx) => {
+  const [shell, name] = [terminal(ctx), `once${ctx.task.id}`];
+  const command = `sh -c 'echo $PPID > ${name}.pid; exec ${wrapper} "$@"' sh '${process.execPath}' '${drainingPath}'`;
+  shell.type(`leasectl lock --grace=10m ${name} -- ${command} > ${name}`, 'Enter');
+  await until(() => host.read(name));
+  send(shell, Number(host.read(`${name}.pid`)));
+  await until(() => lines.every((line) => host.read(name).includes(line))).then(pause);
+  expect(host.read(name).trim().split('\n').slice(1).toSorted()).toEqual(lines);
+  shell.type('C-d');
+  await host.client.lock(name, () => {});
 });
 
 test("in a terminal, Ctrl-C lets the command's own handler finish", async (ctx) => {

@@ -13,10 +13,11 @@ function supervise(overrides = {}) {
   const tree = {
     scan: () => ('SIGKILL' in times ? [] : [{ pid: 7, isDaemon: false }]),
     terminate: () => record('SIGTERM'),
+    signal: (_, signal) => record(signal),
     kill: () => record('SIGKILL'),
     ...overrides,
   };
-  const state = { deadline: deadlineIn(() => 9_000), graceMs: 5_000, expiryGraceMs: 2_000 };
+  const state = { tree: { root: 7 }, deadline: deadlineIn(() => 9_000), graceMs: 5_000, expiryGraceMs: 2_000 };
   const supervision = new Supervision(state, ({ type }) => record(type), tree);
   const run = (ms, change = {}) => {
     supervision.update({ ...state, ...change });
@@ -57,17 +58,73 @@ test('a host that was suspended past the deadline kills without a grace period',
 });
 
 test.each([
-  ['lost', 0],
-  ['interrupted', 5_000],
-])('without SIGTERM, as on Windows, a job that is %s is killed at %d ms', (stop, killMs) => {
-  const { times, run } = supervise({ terminate: undefined });
-  run(6_000, { stop });
+  [{ stop: 'lost' }, 0],
+  [{ stop: 'SIGTERM' }, 0],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, 5_000],
+])('without signals, as on Windows, a job with %j is killed at %d ms', (change, killMs) => {
+  const { times, run } = supervise({ terminate: undefined, signal: undefined });
+  run(6_000, change);
   expect(times.SIGKILL).toBe(killMs);
+});
+
+/** Supervises the command 7, its child 8, its grandchild 9 and the daemon 10. `sent` lists their stop signals. */
+function superviseFamily() {
+  const parents = new Map(Object.entries({ 7: 1, 8: 7, 9: 8, 10: 1 }).map(([pid, parent]) => [Number(pid), parent]));
+  const sent = [];
+  const scan = () => [...parents].map(([pid, parent]) => ({ pid, parent, isInOwnerGroup: pid < 9 }));
+  const signal = (pid, name) => sent.push(`${name} ${pid}`);
+  return { ...supervise({ scan, signal }), sent, exit: (pid) => parents.delete(pid) };
+}
+
+test.each([
+  [{ stop: 'SIGTERM' }, ['SIGTERM 7'], [8, 9, 10]],
+  [{ stop: 'SIGINT' }, ['SIGINT 7'], [7, 8, 9, 10]],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, [], [7, 8, 9, 10]],
+  [{ stop: 'SIGTERM', hasReachedGroup: true }, [], [9, 10]],
+])('a stop with %j sends %j, and SIGTERM to %j for the last fifth of the grace period', (change, first, late) => {
+  const { times, run, sent } = superviseFamily();
+  run(3_999, change);
+  expect(sent.splice(0)).toEqual(first);
+  run(1, change);
+  expect(sent).toEqual(late.map((pid) => `SIGTERM ${pid}`));
+  run(1_500, change);
+  expect(times).toEqual({ SIGKILL: 5_000, killed: 5_000 });
+});
+
+test('after the command has exited, each process gets one SIGTERM when it has no parent', () => {
+  const { run, sent, exit } = superviseFamily();
+  run(500, { stop: 'SIGINT' });
+  exit(7);
+  run(500, { stop: 'SIGINT', exited: true });
+  expect(sent.splice(0)).toEqual(['SIGINT 7', 'SIGTERM 8', 'SIGTERM 10']);
+  exit(8);
+  run(5_000, { stop: 'SIGINT', exited: true });
+  expect(sent).toEqual(['SIGTERM 9']);
+});
+
+test('a loss during a stop ends the wait for the command, and does not extend the grace period', () => {
+  const { times, run, sent } = superviseFamily();
+  run(1_000, { stop: 'SIGTERM' });
+  run(0, { stop: 'lost' });
+  expect(sent).toEqual([7, 8, 9, 10].map((pid) => `SIGTERM ${pid}`));
+  run(4_500, { stop: 'lost' });
+  expect(times).toEqual({ SIGKILL: 5_000, killed: 5_000 });
+});
+
+test('without renewals during a stop, all get SIGTERM before the deadline, and the loss is reported', () => {
+  const { times, run, sent } = superviseFamily();
+  run(6_000);
+  run(999, { stop: 'SIGTERM' });
+  expect(sent).toHaveLength(1);
+  run(1, { stop: 'SIGTERM' });
+  expect(sent).toHaveLength(4);
+  run(2_500, { stop: 'SIGTERM' });
+  expect(times).toEqual({ expiring: 7_000, SIGKILL: 9_000, killed: 9_000 });
 });
 
 test('a process that survives SIGKILL is reported, and the job is not done', () => {
   const { times, run } = supervise({ scan: () => [{ pid: 7, isDaemon: true }] });
-  run(60_000, { stop: 'interrupted', exited: true });
+  run(60_000, { stop: 'SIGTERM', exited: true });
   expect(Object.keys(times)).toEqual(['SIGTERM', 'SIGKILL', 'killed', 'unkillable']);
 });
 
