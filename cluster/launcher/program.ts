@@ -9,7 +9,7 @@ import pc from 'picocolors';
 import { shell } from '../../src/base/shell.ts';
 import { isUnderNohup } from '../../src/platform/hangup.ts';
 import { stopSignals } from '../../src/platform/process-tree.ts';
-import { hasParentExited } from '../../src/platform/shutdown.ts';
+import { dieIfInterrupted, hasParentExited } from '../../src/platform/shutdown.ts';
 import { start } from './start.ts';
 
 const binPath = (name: string): string => fileURLToPath(new URL(`../bin/${name}`, import.meta.url));
@@ -29,6 +29,7 @@ for (const signal of stopSignals) {
   if (signal === 'SIGHUP' && isUnderNohup()) process.on(signal, () => undefined);
   else process.on(signal, onSignal);
 }
+process.on('exit', (code) => dieIfInterrupted(stop.signal.reason, code));
 // npm forwards signals only to its shell, which exits without passing them on, so stop when the parent exits.
 const parent = process.ppid;
 const pollMs = 200;
@@ -53,7 +54,8 @@ void (ownWords.includes('--chaos') ? testApplication : start)(argv, {
   colors,
   stop: stop.signal,
   stopNow: stopNow.signal,
-  onStarted: (cluster) => void process.on('exit', () => cluster.kill()),
+  // This must precede the listener that can end the process.
+  onStarted: (cluster) => void process.prependListener('exit', () => cluster.kill()),
 }).then((code) => {
   process.exitCode = code;
 });

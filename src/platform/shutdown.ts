@@ -26,6 +26,16 @@ export function onShutdownRequest(listener: () => void, ignored: readonly NodeJS
   process.channel?.unref();
 }
 
+/**
+ * A shell that gets Ctrl-C ends its script only if the running program dies of SIGINT. After any exit status, a loop
+ * starts its next run. So call this just before exiting: it dies of SIGINT if that signal was received, and the status,
+ * being above 128, says that a signal ended the user's command. A command that handled it keeps its own status.
+ */
+export function dieIfInterrupted(received: unknown, status: number): void {
+  if (isWindows || received !== 'SIGINT' || status <= 128) return;
+  process.removeAllListeners(received).kill(process.pid, received);
+}
+
 export const canSuspendProcesses = !isWindows;
 
 /** Sends a signal to a child. Windows cannot suspend a process: SIGSTOP throws there, and SIGCONT does nothing. */

@@ -10,6 +10,7 @@ import { onAbort } from '../../client/abort.ts';
 import { keepPipesBlocking } from '../../platform/blocking-pipes.ts';
 import { isUnderNohup } from '../../platform/hangup.ts';
 import { stopSignals } from '../../platform/process-tree.ts';
+import { dieIfInterrupted } from '../../platform/shutdown.ts';
 import { exitCodes } from '../../tools/cli/exit.ts';
 import { leasectl } from '../../tools/cli/leasectl.ts';
 import { saveCodeCache } from '../code-cache.ts';
@@ -72,6 +73,7 @@ async function main(): Promise<void> {
   if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0) {
     process.kill(process.pid, receivedSignal);
   }
+  dieIfInterrupted(receivedSignal, code);
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (receivedSignal !== undefined) process.exit();
   if (hasReadLines) process.stdin.destroy();

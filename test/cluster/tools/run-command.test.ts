@@ -148,8 +148,23 @@ describe('with more time', { tags: ['slow'], ...patience }, () => {
     expect(await run.ended()).toBe(9);
   });
 
+  test('Ctrl-C also ends the loop of a script', async () => {
+    const run = start([
+      'bash',
+      '-c',
+      'for i in 1 2; do "$@" $i; done',
+      'bash',
+      ...one('sh', '-c', 'echo run$0; exec cat'),
+    ]);
+    await run.printed('run1');
+    process.kill(-run.child.pid, 'SIGINT');
+    await expect.poll(() => run.child.signalCode ?? run.stdout.includes('run2'), patience).toBeTruthy();
+    run.child.stdin.end();
+    expect([await run.ended(), run.stdout]).toEqual(['SIGINT', 'run1\n']);
+  });
+
   test.each([
-    ['SIGINT', 130],
+    ['SIGINT', 'SIGINT'],
     ['SIGKILL', 'SIGKILL'],
   ])('after %s while the members start, the command does not run', async (signal, status) => {
     const run = start([...launcher, '--', 'echo', 'ran']);

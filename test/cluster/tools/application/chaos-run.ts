@@ -42,10 +42,10 @@ export function startChaos(args, { cwd = createApp(), env = {}, ...user } = {}) 
     processes: () => readdirSync('/proc').filter((pid) => readProc(pid, 'environ').includes(`TMPDIR=${temp}\0`)),
     /** Waits for the exit, checks that nothing is left, and returns the code with the JSON report. */
     async ended() {
-      const [code] = await closed;
+      const [code, signal] = await closed;
       await expect.poll(run.processes).toEqual([]);
       expect(readdirSync(temp)).toEqual([]);
-      return { code, ...JSON.parse(readFileSync(join(reports, 'report.json'), 'utf8')) };
+      return { code: code ?? signal, ...JSON.parse(readFileSync(join(reports, 'report.json'), 'utf8')) };
     },
   };
   for (const name of ['stdout', 'stderr']) child[name].setEncoding('utf8').on('data', (text) => (run[name] += text));

@@ -57,7 +57,7 @@ test('Ctrl-C resumes a paused holder, and the last check still runs', async () =
   run.child.kill('SIGINT');
   setTimeout(() => run.child.kill('SIGINT'), 20);
   const { warnings, ...result } = await run.ended();
-  expect(result).toMatchObject({ code: 130, passed: false, failure: null, interrupted: true, checksPassed: 2 });
+  expect(result).toMatchObject({ code: 'SIGINT', passed: false, failure: null, interrupted: true, checksPassed: 2 });
   expect(run.stdout).toContain('stopping; Ctrl-C again skips the last check and the report');
   expect(warnings).toEqual([
     expect.stringContaining('no pause-holder hit the lock "job"'),

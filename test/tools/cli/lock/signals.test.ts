@@ -48,7 +48,7 @@ test.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'])(
     await until(() => host.read(signal).includes('TERM'));
     run.child.kill(signal);
     await expectNoOverlap(signal, () => run.closed);
-    expect([await run.closed, run.out]).toEqual([255, '']);
+    expect([await run.closed, run.out]).toEqual([signal === 'SIGINT' ? signal : 255, '']);
     expect(run.err).not.toContain('lock lost');
   },
 );
@@ -226,7 +226,7 @@ test('in a terminal, the command reads /dev/tty, and Ctrl-C stops its tree', asy
   type('C-c');
   await expectNoOverlap('tty', () => {
     type('echo code=$?', 'Enter');
-    return shows('code=255').then(pause);
+    return shows('code=130').then(pause);
   });
 });
 
@@ -246,6 +246,15 @@ test.for([
   expect(host.read(name).trim().split('\n').slice(1).toSorted()).toEqual(lines);
   shell.type('C-d');
   await host.client.lock(name, () => {});
+});
+
+test('in a terminal, Ctrl-C also ends the loop of a script', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  type(`bash -c 'for i in 1 2; do leasectl lock loop -- sh -c "echo run$i; exec sleep 100"; done'`, 'Enter');
+  await shows('run1');
+  type('C-c');
+  type('echo code=$?', 'Enter');
+  await shows('code=130');
 });
 
 test("in a terminal, Ctrl-C lets the command's own handler finish", async (ctx) => {
