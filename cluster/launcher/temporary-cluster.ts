@@ -12,7 +12,18 @@ import { treeEnvironment } from '../../src/platform/process-tree.ts';
 import { type ClusterSettings, ProcessCluster } from './cluster.ts';
 
 /** These would connect a program to another cluster, or send it another cluster's credentials. */
-const clientVariables = /^(LEASEHOLD_(CHAOS_)?ENDPOINTS|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
+const clientVariables = /^(LEASEHOLD_ENDPOINTS|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
+/**
+ * These take precedence over endpoints. A `.env` file supplies any variable that is unset, so they are set to the empty
+ * string, which names no cluster.
+ */
+const emptiedVariables: NodeJS.ProcessEnv = {
+  LEASEHOLD_CLUSTER_FILE: '',
+  LEASEHOLD_CHAOS_ENDPOINTS: '',
+  LEASECTL_CLUSTER_FILE: '',
+  LEASECTL_DISCOVERY_SRV: '',
+  ETCDCTL_DISCOVERY_SRV: '',
+};
 /** These would configure the members. */
 const memberVariables = /^(LEASEHOLD_(?!PROCESS_TREE$).*|ETCD_.*|NODE_OPTIONS)$/;
 
@@ -37,14 +48,14 @@ export async function startTemporaryCluster(settings: ClusterSettings): Promise<
   const owned = resources.move();
   return {
     cluster,
-    // A cluster file takes precedence over endpoints. If the variable were unset, a `.env` file could provide one.
-    env: { ...without(env, clientVariables), LEASEHOLD_CLUSTER_FILE: '' },
+    env: { ...without(env, clientVariables), ...emptiedVariables },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
 
 export function endpointVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
-  return { LEASEHOLD_ENDPOINTS: endpoints.join(), ETCDCTL_ENDPOINTS: endpoints.join() };
+  const list = endpoints.join();
+  return { LEASEHOLD_ENDPOINTS: list, LEASECTL_ENDPOINTS: list, ETCDCTL_ENDPOINTS: list };
 }
 
 /** Starts `cleanup-process.ts`. Returns a function that has it clean up, and waits for that. */

@@ -81,6 +81,25 @@ describe('with more time', { tags: ['slow'], ...patience }, () => {
     expect([await run.ended(), run.stdout]).toEqual([0, 'OK\nb\n']);
   });
 
+  test.each([
+    'LEASEHOLD_ENDPOINTS=unix://missing',
+    'LEASEHOLD_CHAOS_ENDPOINTS=unix://missing',
+    'LEASECTL_ENDPOINTS=unix://missing',
+    'ETCDCTL_ENDPOINTS=unix://missing',
+    'LEASECTL_CLUSTER_FILE=missing.json',
+    // The resolver rejects a name with an empty label, and sends no query.
+    'LEASECTL_DISCOVERY_SRV=missing..invalid',
+    'ETCDCTL_DISCOVERY_SRV=missing..invalid',
+  ])('%s in a .env file has no effect on leasectl or the library', async (line) => {
+    const cwd = createApp({
+      '.env': line,
+      'app.mjs': `${prelude} console.log((await client.get('a')).text); await client.close();`,
+    });
+    const script = `node --env-file=.env ${join(root, 'dist/bin/leasectl.js')} put a b; node --env-file=.env app.mjs`;
+    const run = start(one('sh', '-ec', script), { cwd });
+    expect([await run.ended(), run.stdout]).toEqual([0, 'OK\nb\n']);
+  });
+
   test('two run at once, each with its own members, data and flags', async () => {
     const code = `${prelude}
       const { revision } = await client.put('a', 'b');
