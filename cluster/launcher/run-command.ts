@@ -2,10 +2,10 @@
  * Implements `leasehold-cluster -- COMMAND`: runs the command on a temporary cluster. The command has the standard
  * streams and the terminal, so the launcher writes only to standard error.
  */
-import { spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
 import { onAbort } from '../../src/client/abort.ts';
-import { findProgram } from '../../src/platform/find-program.ts';
+import { findProgram, startProgram } from '../../src/platform/find-program.ts';
 import { watchGroupSignals } from '../../src/platform/group-signals.ts';
 import { treeEnvironment } from '../../src/platform/process-tree.ts';
 import { type JobState, Supervision } from '../../src/tools/cli/lock/supervision.ts';
@@ -29,13 +29,13 @@ const statusOf = { notExecutable: 126, missing: 127 } as const;
 /** Returns the command's exit status as a shell reports it, or 1 if the cluster does not start. */
 export async function runCommand(options: CommandOptions, context: StartContext): Promise<number> {
   const { command, members = 3, memberFlags: flags } = options;
-  const argv = findProgram(command);
-  if (typeof argv === 'string') {
-    const [name = ''] = command;
+  const [name = ''] = command;
+  const search = findProgram(name);
+  if (search !== 'found') {
     const remedy = name.includes(' ') ? 'do not quote the command with its arguments' : 'check its name and the PATH';
-    const reason = argv === 'missing' ? `there is no such program; ${remedy}` : 'it is not executable; run chmod +x';
+    const reason = search === 'missing' ? `there is no such program; ${remedy}` : 'it is not executable; run chmod +x';
     context.logError(`leasehold: cannot run ${JSON.stringify(name)}: ${reason}`);
-    return statusOf[argv];
+    return statusOf[search];
   }
   const settings = { program: context.memberProgram, members, flags, proxied: false };
   await using temporary = await startTemporaryCluster(settings).catch(({ message }: Error) => {
@@ -54,23 +54,29 @@ export async function runCommand(options: CommandOptions, context: StartContext)
     context.logError(context.colors.red(`leasehold: ${member.name} ended: ${exitReason}`));
     showTail(member, context);
   });
-  return await supervise(argv, { ...env, ...endpointVariables(cluster.endpoints) }, context);
+  return await supervise(command, { ...env, ...endpointVariables(cluster.endpoints) }, context);
 }
 
 /** Runs the command, and then stops what it has left running. Those processes can still release their locks. */
 async function supervise(
-  [file = '', ...args]: readonly string[],
+  command: readonly string[],
   env: NodeJS.ProcessEnv,
   { stop, stopNow, logError }: StartContext,
 ): Promise<number> {
   const [name, startedMs] = [crypto.randomUUID(), Date.now()];
-  const child = spawn(file, args, { env: treeEnvironment(name, env), stdio: 'inherit' });
+  const failToStart = (reason: string): number => {
+    logError(`leasehold: cannot run ${JSON.stringify(command[0])}: ${reason}`);
+    return statusOf.notExecutable;
+  };
+  let child: ChildProcess;
+  try {
+    child = startProgram(command, treeEnvironment(name, env));
+  } catch (error) {
+    return failToStart((error as Error).message);
+  }
   const exited = new Promise<number>((resolve) => {
     child.on('exit', (code, signal) => resolve(signal === null ? (code ?? 1) : signalStatus(signal)));
-    child.on('error', ({ message }) => {
-      logError(`leasehold: cannot run ${JSON.stringify(file)}: ${message}; if it is a script, check its #! line`);
-      resolve(statusOf.notExecutable);
-    });
+    child.on('error', ({ message }) => resolve(failToStart(`${message}; if it is a script, check its #! line`)));
   });
   let state = withoutDeadline({ name, owner: process.pid, root: child.pid, startedMs }, graceMs);
   const treeExited = Promise.withResolvers<void>();

@@ -38,7 +38,7 @@ test.for([
   { timeout: 180_000 },
   async ([name, startBrowser], { skip }) => {
     if (name === 'Firefox') skip(!hasFirefox, 'there is no Firefox in .cache/firefox');
-    else skip(!findChromium() || findProgram(['pk12util']) === 'missing', 'it needs chromium and libnss3-tools');
+    else skip(!findChromium() || findProgram('pk12util') === 'missing', 'it needs chromium and libnss3-tools');
     const cluster = await startCluster();
     cluster.leasectl(`--cluster-file=${cluster.memberFile}`, 'team', 'add', 'billing', '--out=billing');
     const { stdout } = cluster.leasectl('--cluster-file=billing/client.json', 'cert');
