@@ -25,6 +25,7 @@ import { PauseDetector } from '../pause-detector.ts';
 import { isAlarm, isTransient } from '../refusals.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { wireRange } from '../values.ts';
+import type { ChangeQueue } from '../watch/changes.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { View } from '../watch/view.ts';
 import type { Health } from './health.ts';
@@ -95,19 +96,22 @@ export class Membership {
       );
       const changed = new ChangeFlag();
       void changed.follow(view.changes());
+      const unsubscribe = new AbortController();
+      const changes = view.subscribe(unsubscribe.signal);
       try {
         do {
-          await this.#followUntilCheck(view, changed);
+          await this.#followUntilCheck(view, changed, changes);
           this.#sampledState = health.state();
         } while (await this.#retry(() => this.#isCurrent(view)));
       } finally {
+        unsubscribe.abort();
         view.close();
       }
     }
   }
 
   /** Acts on the view at each change, when the shares are due to be balanced, and when the instance stops being new. */
-  async #followUntilCheck(view: View, changed: ChangeFlag): Promise<void> {
+  async #followUntilCheck(view: View, changed: ChangeFlag, changes: ChangeQueue<Uint8Array>): Promise<void> {
     const { context, health } = this.#instance;
     const { clock } = context;
     const checkAtMs = clock.monotonicMs() + checkIntervalMs;
@@ -115,6 +119,7 @@ export class Membership {
       this.#signal.throwIfAborted();
       if (view.failure !== undefined) throw view.failure;
       changed.reset();
+      this.#forgetClosed(changes);
       const group = this.#groupIn(view);
       this.#adoptNewPlan(group);
       // A partition that fails in other instances too says nothing about the health of this one.
@@ -129,6 +134,17 @@ export class Membership {
     } while (clock.monotonicMs() < checkAtMs);
   }
 
+  /** An instance that closes deletes its key or revokes its lease. The key of one that has crashed expires. */
+  #forgetClosed(changes: ChangeQueue<Uint8Array>): void {
+    for (const { keyText, cause } of changes.take()) {
+      if (cause === 'deleted' || cause === 'revoked') this.#instance.newcomers.forget(this.#idOf(keyText));
+    }
+  }
+
+  #idOf(keyText: string): string {
+    return keyText.slice(instancePrefix(this.#instance.request).length);
+  }
+
   #groupIn(view: View): Group {
     const keys = view.entries().map((kv) => this.#decoded.getOrInsertComputed(kv, () => this.#decode(kv)));
     keys.sort((a, b) => Number(a.createRevision - b.createRevision));
@@ -141,9 +157,8 @@ export class Membership {
   }
 
   #decode({ keyText, bytes, createRevision, modRevision }: KeyValue): InstanceKey {
-    const { request } = this.#instance;
-    const id = keyText.slice(instancePrefix(request).length);
-    return { ...decodeInstance(bytes, request.count), id, createRevision, modRevision, bytes };
+    const state = decodeInstance(bytes, this.#instance.request.count);
+    return { ...state, id: this.#idOf(keyText), createRevision, modRevision, bytes };
   }
 
   /** An instance that has just become the oldest has no plan in its key yet. The last plan then stays in force. */

@@ -31,11 +31,17 @@ export class Newcomers {
     this.#ttlMs = ttlMs;
   }
 
+  /** Call when a key has gone other than by expiry, before `selectCandidates`. That instance has not crashed. */
+  forget(id: string): void {
+    this.#known.delete(id);
+  }
+
   /** Returns those that may be given partitions. Every instance calls this after each change, to be ready to plan. */
   selectCandidates(keys: readonly InstanceKey[], plan: Plan, nowMs: number): readonly InstanceKey[] {
     const present = new Set(keys.map(({ id }) => id));
     for (const [id, { seenMs }] of this.#known) {
-      // In a slow loop, no dead predecessor is left to miss its answer. A key that went sooner than this was closed.
+      // In a slow loop, no dead predecessor is left to miss its answer. etcd does not tell whether a key has expired,
+      // but one that went sooner than this cannot have.
       if (!present.has(id) && nowMs - seenMs >= 0.8 * this.#ttlMs) this.#cautiousUntilMs = nowMs + cautionMs;
     }
     const mayAccept = nowMs >= this.#cautiousUntilMs && findUnanswered(keys).length === 0;

@@ -74,6 +74,26 @@ test('instances that start together, or just after one was closed, get their sha
     expect(owners.shares).toBe('abcdefghijkl');
   }));
 
+test.each([
+  ['on time', 0],
+  ['late', 4_000],
+])('an instance that closes just before it has run for the TTL is no crash, if the others see that %s', (_, lateMs) =>
+  simulated(async ({ cluster, host, client }) => {
+    const [owners, options] = [new Owners(), { count: 4, ttl: '15s' }];
+    await owners.join(client, 'a', options);
+    await cluster.advance('16s');
+    const closed = await owners.join(cluster.client(), 'b', options);
+    await cluster.advance(13_000 - lateMs);
+    host.pause();
+    await closed.close();
+    await cluster.advance(lateMs);
+    host.resume({ first: 'messages' });
+    await owners.join(cluster.client(), 'c', options);
+    await cluster.advance('1s');
+    expect(owners.shares).toBe('aacc');
+  }),
+);
+
 test('V20: a healthy standby takes a partition that keeps failing, and keeps it', { tags: ['slow'] }, () =>
   simulated(async ({ cluster, client, other }) => {
     const owners = new Owners();
