@@ -55,8 +55,11 @@ export function parsePartitionKey(key: string): PartitionKey | undefined {
   return { namespace: group.slice(0, start), name, count, prefix: `${group}/${count}/`, partition, lease };
 }
 
-/** The value of an instance's key. `shares` is the plan, which only the oldest instance writes. */
-export function encodeInstance(state: InstanceState, shares?: ReadonlyMap<string, readonly number[]>): Uint8Array {
+/** The value of an instance's key. Only the oldest instance writes the plan. */
+export function encodeInstance(
+  state: InstanceState,
+  plan?: { readonly shares: ReadonlyMap<string, readonly number[]>; readonly waitedMs: number },
+): Uint8Array {
   const { host, pid, label, isNew, isAvoided, failures, error } = state;
   const fields = {
     host,
@@ -66,7 +69,8 @@ export function encodeInstance(state: InstanceState, shares?: ReadonlyMap<string
     avoided: isAvoided || undefined,
     failures: failures.size === 0 ? undefined : Object.fromEntries(failures),
     error: error?.slice(0, labelLengthMax),
-    shares: shares && Object.fromEntries(shares),
+    shares: plan && Object.fromEntries(plan.shares),
+    waitedMs: plan?.waitedMs || undefined,
   };
   return encodeIdentity(fields);
 }

@@ -167,7 +167,7 @@ export class Membership {
     const instance = this.#instance;
     this.#planRevision = oldest.modRevision;
     instance.plan = decodePlan(oldest.bytes, instance.request.count) ?? instance.plan;
-    this.#onShare(instance.plan.get(own.id) ?? [], latestFailures(keys));
+    this.#onShare(instance.plan.shares.get(own.id) ?? [], latestFailures(keys));
   }
 
   /**

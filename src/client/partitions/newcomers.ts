@@ -49,7 +49,7 @@ export class Newcomers {
     this.#known = new Map();
     for (const { id } of keys.filter(({ isNew }) => isNew)) {
       const { seenMs = nowMs, isAccepted = false } = known.get(id) ?? {};
-      this.#known.set(id, { seenMs, isAccepted: isAccepted || mayAccept || plan.has(id) });
+      this.#known.set(id, { seenMs, isAccepted: isAccepted || mayAccept || plan.shares.has(id) });
     }
     // Only the oldest instance writes the plan, which shows that it is alive. So it is accepted even if it is new.
     return keys.filter(({ id }, index) => index === 0 || this.#known.get(id)?.isAccepted !== false);

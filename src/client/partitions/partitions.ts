@@ -26,7 +26,7 @@ import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.
 import { type InstanceParts, Membership, type ShareListener } from './membership.ts';
 import { Newcomers } from './newcomers.ts';
 import type { PartitionCallback, PartitionsRequest } from './options.ts';
-import { Planner } from './plan.ts';
+import { noPlan, Planner } from './plan.ts';
 import { Workers } from './workers.ts';
 
 export interface PartitionsParts extends LeaseParts {
@@ -52,7 +52,7 @@ export class Partitions implements AsyncDisposable {
     const newcomers = new Newcomers(request.ttlMs);
     this.#parts = parts;
     this.#request = request;
-    this.#instance = { context, watchPool, request, health, newcomers, planner, plan: new Map() };
+    this.#instance = { context, watchPool, request, health, newcomers, planner, plan: noPlan };
     this.#workers = new Workers({ context, locks, request, callback, health, report });
   }
 

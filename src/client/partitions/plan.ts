@@ -6,11 +6,17 @@
 import { type InstanceState, latestFailures } from '../listing/partition-keys.ts';
 import { parseJson } from '../values.ts';
 
-/** The shares of the instances that have any, by instance ID. */
-export type Plan = ReadonlyMap<string, readonly number[]>;
+export interface Plan {
+  /** The shares of the instances that have any, by instance ID. */
+  readonly shares: ReadonlyMap<string, readonly number[]>;
+  /** How much of the delay was used up before the last share passed to a successor. See `Planner`. */
+  readonly waitedMs: number;
+}
+
+export const noPlan: Plan = { shares: new Map(), waitedMs: 0 };
 
 /** An instance that may be given partitions. */
-export interface Candidate extends Pick<InstanceState, 'isAvoided' | 'failures'> {
+export interface Candidate extends Pick<InstanceState, 'host' | 'isAvoided' | 'failures'> {
   readonly id: string;
 }
 
@@ -24,11 +30,28 @@ export interface NextPlan {
 type Shares = Map<string, number[]>;
 type Failures = InstanceState['failures'];
 
+/** An instance that has a share although it has left, or none although it is present. */
+interface Mismatch {
+  readonly id: string;
+  /** The delay counts from this time. */
+  readonly sinceMs: number;
+  /** Its host, unless another instance was there too. A successor on that host is its *restart*. */
+  readonly host?: string | undefined;
+}
+
+/**
+ * After a scale-down, a deploy's first new instance takes the unowned share, and the next one to stop has no successor.
+ * If each departure had the whole delay, a share would be unowned throughout the deploy. The keys do not tell that from
+ * a deploy that stops each instance first. So a departure that follows another within the delay has only what is left
+ * of it, unless a restart took the earlier share. A deploy replaces the planner too, so the plan stores what was used.
+ */
 export class Planner {
   readonly #count: number;
   readonly #delayMs: number;
-  /** Since when each instance has had a share although it has left, or none although it is present. */
-  #mismatchedSinceMs = new Map<string, number>();
+  #mismatches = new Map<string, Mismatch>();
+  #lastCandidates: readonly Candidate[] = [];
+  /** Since when every share has belonged to an instance that is present. */
+  #completeSinceMs: number | undefined;
 
   constructor(count: number, delayMs: number) {
     this.#count = count;
@@ -40,30 +63,85 @@ export class Planner {
    * start again when another one takes over the planning.
    */
   observe(last: Plan, candidates: readonly Candidate[], nowMs: number): NextPlan {
-    const present = new Set(candidates.map(({ id }) => id));
-    const sinceMs = (id: string): number => this.#mismatchedSinceMs.get(id) ?? nowMs;
-    const departed = [...last.keys()].filter((id) => !present.has(id)).sort((a, b) => sinceMs(a) - sinceMs(b));
-    const idle = candidates.filter(({ id, isAvoided }) => !last.has(id) && !isAvoided).map(({ id }) => id);
-    this.#mismatchedSinceMs = new Map([...departed, ...idle].map((id) => [id, sinceMs(id)]));
+    const carriedMs = nowMs - (this.#completeSinceMs ?? nowMs) < this.#delayMs ? last.waitedMs : 0;
+    const { departed, idle } = this.#updateMismatches(last, candidates, nowMs, carriedMs);
+    const pairs = pair(departed, idle);
+    const paired = new Set([...pairs].flat());
+    const isUnpaired = (each: Mismatch): boolean => !paired.has(each);
     // If every share is a single partition, an idle instance has nothing to take.
-    const unpaired = departed[idle.length] ?? (last.size < this.#count ? idle[departed.length] : undefined);
-    const dueMs = unpaired === undefined ? nowMs : sinceMs(unpaired) + this.#delayMs;
-    const isDelayed = last.size > 0 && dueMs > nowMs;
+    const unpaired = departed.find(isUnpaired) ?? (last.shares.size < this.#count ? idle.find(isUnpaired) : undefined);
+    const dueMs = unpaired === undefined ? nowMs : unpaired.sinceMs + this.#delayMs;
+    const isDelayed = last.shares.size > 0 && dueMs > nowMs;
     const derive = (): Plan => {
       const failing = latestFailures(candidates);
       // If more have left than joined, or the reverse, to balance without replacing can save a move.
-      const shares = replace(last, departed, isDelayed || unpaired === undefined ? idle : []);
+      const isReplacing = isDelayed || unpaired === undefined;
+      const successors = new Map(isReplacing ? [...pairs].map(([left, joined]) => [left.id, joined.id]) : []);
+      const shares = new Map([...last.shares].map(([id, share]) => [successors.get(id) ?? id, [...share]]));
       if (!isDelayed) balance(shares, candidates, failing, this.#count);
       passOnFailing(shares, candidates, failing);
-      return new Map([...shares].filter(([, share]) => share.length > 0));
+      const waitedMs = !isReplacing ? 0 : pairs.size === 0 ? carriedMs : longestWaitMs(pairs, nowMs);
+      return {
+        shares: new Map([...shares].filter(([, share]) => share.length > 0)),
+        waitedMs: Math.min(waitedMs, this.#delayMs),
+      };
     };
     return { dueMs: isDelayed ? dueMs : Number.POSITIVE_INFINITY, derive };
   }
+
+  /** In both lists, the one that has waited longest comes first. */
+  #updateMismatches(
+    { shares }: Plan,
+    candidates: readonly Candidate[],
+    nowMs: number,
+    carriedMs: number,
+  ): Record<'departed' | 'idle', readonly Mismatch[]> {
+    const present = new Set(candidates.map(({ id }) => id));
+    const toMismatch = (id: string, sinceMs: number, among: readonly Candidate[]): Mismatch =>
+      this.#mismatches.get(id) ?? { id, sinceMs, host: findOwnHost(id, among) };
+    const departed = [...shares.keys()]
+      .filter((id) => !present.has(id))
+      .map((id) => toMismatch(id, nowMs - carriedMs, this.#lastCandidates))
+      .sort((a, b) => a.sinceMs - b.sinceMs);
+    const idle = candidates
+      .filter(({ id, isAvoided }) => !shares.has(id) && !isAvoided)
+      .map(({ id }) => toMismatch(id, nowMs, candidates));
+    this.#mismatches = new Map([...departed, ...idle].map((each) => [each.id, each]));
+    this.#lastCandidates = candidates;
+    this.#completeSinceMs = departed.length > 0 ? undefined : (this.#completeSinceMs ?? nowMs);
+    return { departed, idle };
+  }
 }
 
-/** Gives the shares of departed instances to idle ones, as far as there are both. */
-function replace(last: Plan, departed: readonly string[], idle: readonly string[]): Shares {
-  return new Map([...last].map(([id, share]) => [idle[departed.indexOf(id)] ?? id, [...share]]));
+function findOwnHost(id: string, candidates: readonly Candidate[]): string | undefined {
+  const host = candidates.find((each) => each.id === id)?.host;
+  return candidates.some((each) => each.host === host && each.id !== id) ? undefined : host;
+}
+
+function isRestart(left: Mismatch, joined: Mismatch): boolean {
+  return left.host !== undefined && left.host === joined.host;
+}
+
+/**
+ * Chooses a successor for as many departed instances as possible: its restart, or else any idle one. Those that left
+ * last go first, so that the delay of a share without a successor ends even while others are replaced.
+ */
+function pair(departed: readonly Mismatch[], idle: readonly Mismatch[]): ReadonlyMap<Mismatch, Mismatch> {
+  const pairs = new Map<Mismatch, Mismatch>();
+  const free = [...idle];
+  for (const fits of [isRestart, () => true]) {
+    for (const left of departed.toReversed()) {
+      const index = pairs.has(left) ? -1 : free.findIndex((joined) => fits(left, joined));
+      if (index >= 0) pairs.set(left, free.splice(index, 1)[0] as Mismatch);
+    }
+  }
+  return pairs;
+}
+
+function longestWaitMs(pairs: ReadonlyMap<Mismatch, Mismatch>, nowMs: number): number {
+  return Math.round(
+    Math.max(...[...pairs].map(([left, joined]) => (isRestart(left, joined) ? 0 : nowMs - left.sinceMs))),
+  );
 }
 
 /**
@@ -118,10 +196,14 @@ function passOnFailing(shares: Shares, candidates: readonly Candidate[], failing
 /** Returns undefined unless the value is a plan that lists each partition once. */
 export function decodePlan(value: Uint8Array, count: number): Plan | undefined {
   try {
-    const { shares } = parseJson(value) as { readonly shares: Record<string, number[]> };
+    const { shares, waitedMs } = parseJson(value) as { shares: Record<string, number[]>; waitedMs?: unknown };
     const listed = Object.values(shares).flatMap((share) => [...share]);
     const isComplete = listed.length === count && listed.sort((a, b) => a - b).every((each, index) => each === index);
-    return isComplete ? new Map(Object.entries(shares)) : undefined;
+    if (!isComplete) return undefined;
+    return {
+      shares: new Map(Object.entries(shares)),
+      waitedMs: typeof waitedMs === 'number' ? Math.max(0, waitedMs) : 0,
+    };
   } catch {
     return undefined;
   }

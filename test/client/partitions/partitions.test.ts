@@ -5,6 +5,7 @@ import { Client } from '../../../src/client/client.ts';
 import { sleep } from '../../../src/client/clock.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
+import { onHost } from '../on-host.ts';
 import { simulated } from '../simulated.ts';
 import { aborted, Owners } from './owners.ts';
 
@@ -33,19 +34,21 @@ test('a partition passes on when its own callback has ended, whose guard is vali
   }));
 
 test.each([
-  ['starts before', true],
-  ['starts after', false],
-])('with a delay, a rolling deploy moves each partition once if an instance %s its predecessor stops', (_, isEarly) =>
+  { isEarly: true, gap: '15s', hosts: 'xyz' },
+  { isEarly: false, gap: '15s', hosts: 'abc' },
+  { isEarly: false, gap: '6s', hosts: 'xyz' },
+])('with a delay, a rolling deploy moves each partition once: %j', ({ isEarly, gap, hosts }) =>
   simulated(async ({ cluster }) => {
-    const owners = new Owners();
-    const join = (name) => owners.join(cluster.client(), name, { count: 64, rebalanceDelay: '20s' });
+    const [owners, options] = [new Owners(), { count: 64, rebalanceDelay: '20s' }];
+    const connect = (host) => onHost(host, () => cluster.client());
+    const join = (name, host = name) => owners.join(connect(host), name, options);
     const old = [await join('a'), await join('b'), await join('c')];
     await cluster.advance('21s');
     owners.starts = 0;
     for (const [index, name] of ['x', 'y', 'z'].entries()) {
-      await (isEarly ? join(name) : old[index].close());
-      await cluster.advance('15s');
-      await (isEarly ? old[index].close() : join(name));
+      await (isEarly ? join(name, hosts[index]) : old[index].close());
+      await cluster.advance(gap);
+      await (isEarly ? old[index].close() : join(name, hosts[index]));
       await cluster.advance('1s');
       expect(owners.running.size).toBe(64);
     }
@@ -53,6 +56,105 @@ test.each([
     expect([owners.starts, owners.shares]).toEqual([64, 'x'.repeat(22) + 'y'.repeat(21) + 'z'.repeat(21)]);
   }),
 );
+
+test('a deploy that stops first on new hosts, with gaps beyond the delay in all, is balanced once more', () =>
+  simulated(async ({ cluster }) => {
+    const owners = new Owners();
+    const join = (name) =>
+      owners.join(
+        onHost(name, () => cluster.client()),
+        name,
+        { count: 60, rebalanceDelay: '20s' },
+      );
+    const old = await Promise.all([...'abcdef'].map(join));
+    await cluster.advance('21s');
+    owners.starts = 0;
+    for (const [index, instance] of old.entries()) {
+      await instance.close();
+      await cluster.advance('15s');
+      await join('uvwxyz'[index]);
+      await cluster.advance('1s');
+      if (index > 0) expect(owners.running.size).toBe(60);
+    }
+    await cluster.advance('30s');
+    expect(owners.shares).toBe([...'uvwxyz'].map((name) => name.repeat(10)).join(''));
+    // The last four shares have 12 partitions when they pass on.
+    expect(owners.starts).toBe(10 + 10 + 4 * 12 + 10);
+  }));
+
+test.each([
+  { order: 'starts first', instances: 4, waitS: 5, stepS: 10 },
+  { order: 'starts first', instances: 4, waitS: 15, stepS: 1 },
+  { order: 'starts first', instances: 2, waitS: 15, stepS: 1 },
+  { order: 'stops first', instances: 4, waitS: 5, stepS: 10 },
+])('V19: a deploy after a scale-down leaves partitions unowned for one delay in all: %j', (deploy) =>
+  simulated(async ({ cluster }) => {
+    const owners = new Owners();
+    const join = (name) => owners.join(cluster.client(), name, { count: 24, rebalanceDelay: '20s' });
+    let unownedS = 0;
+    const advance = async (seconds: number): Promise<void> => {
+      for (let second = 0; second < seconds; second++) {
+        await cluster.advance('1s');
+        if (owners.running.size < 24) unownedS++;
+      }
+    };
+    const old = [];
+    while (old.length < deploy.instances) old.push(await join('a'));
+    await cluster.advance('21s');
+    await old.pop().close();
+    await advance(deploy.waitS);
+    for (const [index, instance] of old.entries()) {
+      await (deploy.order === 'starts first' ? join('xyz'[index]) : instance.close());
+      await cluster.advance(100);
+      await (deploy.order === 'starts first' ? instance.close() : join('xyz'[index]));
+      await advance(deploy.stepS);
+    }
+    await advance(45);
+    expect(unownedS).toBeLessThanOrEqual(20);
+    expect(owners.shares).toBe(old.map((_, index) => 'xyz'[index].repeat(24 / old.length)).join(''));
+  }),
+);
+
+test('each restart on its own host gets its share back, also if restarts overlap for longer than the delay', () =>
+  simulated(async ({ cluster }) => {
+    const owners = new Owners();
+    const options = { count: 8, rebalanceDelay: '20s' };
+    const join = (name) =>
+      owners.join(
+        onHost(name, () => cluster.client()),
+        name,
+        options,
+      );
+    const old = [await join('a'), await join('b'), await join('c'), await join('d')];
+    await cluster.advance('21s');
+    const before = owners.list(8);
+    owners.starts = 0;
+    const restarts = old.map(async (instance, index) => {
+      await sleep(cluster.clock, index * 10_000);
+      await instance.close();
+      await sleep(cluster.clock, 15_000);
+      await join('abcd'[index]);
+    });
+    await Promise.all(restarts);
+    await cluster.advance('30s');
+    expect([owners.starts, owners.list(8)]).toEqual([8, before]);
+  }));
+
+test('a replacement has the whole delay again once all partitions have been owned for that long', () =>
+  simulated(async ({ cluster }) => {
+    const owners = new Owners();
+    const join = (name) => owners.join(cluster.client(), name, { count: 3, rebalanceDelay: '20s' });
+    const old = [await join('a'), await join('b'), await join('c')];
+    await cluster.advance('21s');
+    owners.starts = 0;
+    for (const [index, instance] of old.entries()) {
+      await instance.close();
+      await cluster.advance('19s');
+      await join('xyz'[index]);
+      await cluster.advance('21s');
+    }
+    expect([owners.starts, owners.shares]).toEqual([3, 'xyz']);
+  }));
 
 test('the delay does not start again when the oldest instance leaves', () =>
   simulated(async ({ cluster }) => {

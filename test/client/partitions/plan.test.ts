@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
 import { partitionOf } from '../../../src/client/client.ts';
 import { encodeInstance } from '../../../src/client/listing/partition-keys.ts';
-import { decodePlan, type Plan, Planner } from '../../../src/client/partitions/plan.ts';
+import { decodePlan, noPlan, type Plan, Planner } from '../../../src/client/partitions/plan.ts';
 import { toBytes } from '../../../src/client/values.ts';
 
 const healthy = { isNew: false, isAvoided: false, failures: new Map(), error: undefined };
@@ -24,7 +24,7 @@ test('V19: after any joins and departures, shares differ by at most one, with th
   const random = new Prng(1n);
   for (const count of [1, 2, 5, 7, 64, 101]) {
     const planner = new Planner(count, 0);
-    let [last, instances, serial]: [Plan, string[], number] = [new Map(), [], 0];
+    let [last, instances, serial]: [Plan, string[], number] = [noPlan, [], 0];
     for (let step = 0; step < 300; step++) {
       instances = instances.filter(() => random.chance(0.8));
       for (let n = random.between(instances.length === 0 ? 1 : 0, 3); n > 0 && instances.length < 8; n--) {
@@ -32,10 +32,12 @@ test('V19: after any joins and departures, shares differ by at most one, with th
       }
       const candidates = instances.map((id) => ({ ...healthy, id }));
       const plan = planner.observe(last, candidates, step).derive();
-      const shares = instances.map((id) => plan.get(id) ?? []);
+      const shares = instances.map((id) => plan.shares.get(id) ?? []);
       const sizes = shares.map(({ length }) => length);
-      const moved = instances.flatMap((id, index) => shares[index].filter((each) => !last.get(id)?.includes(each)));
-      const sizesBefore = instances.map((id) => last.get(id)?.length ?? 0);
+      const moved = instances.flatMap((id, index) =>
+        shares[index].filter((each) => !last.shares.get(id)?.includes(each)),
+      );
+      const sizesBefore = instances.map((id) => last.shares.get(id)?.length ?? 0);
       expect(shares.flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
       expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
       expect(moved.length).toBe(fewestMoves(sizesBefore, count));
@@ -52,7 +54,7 @@ test('V20: with any failures, each partition has one place, not where it failed 
     const planner = new Planner(count, 0);
     const ids = [...'abcde'].slice(0, random.between(2, 5));
     const candidates = ids.map((id) => ({ id, isAvoided: false, failures: new Map<number, number>() }));
-    let plan = planner.observe(new Map(), candidates, 0).derive();
+    let plan = planner.observe(noPlan, candidates, 0).derive();
     const failedLast = new Map<number, string>();
     for (let times = 3; times < 3 + 2 * count; times++) {
       const [candidate, partition] = [random.pick(candidates), random.between(0, count - 1)];
@@ -61,8 +63,8 @@ test('V20: with any failures, each partition has one place, not where it failed 
       failedLast.set(partition, candidate.id);
     }
     plan = planner.observe(plan, candidates, 0).derive();
-    expect([...plan.values()].flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
-    for (const [partition, id] of failedLast) expect(plan.get(id) ?? []).not.toContain(partition);
+    expect([...plan.shares.values()].flat().sort((a, b) => a - b)).toEqual([...Array(count).keys()]);
+    for (const [partition, id] of failedLast) expect(plan.shares.get(id) ?? []).not.toContain(partition);
     expect(planner.observe(plan, candidates, 0).derive()).toEqual(plan);
   }
 });

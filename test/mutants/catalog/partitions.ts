@@ -71,7 +71,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT10',
     'the plan is forgotten when the oldest instance leaves',
     ['V19'],
-    edit(membership, 'count) ?? instance.plan;', 'count) ?? new Map();'),
+    edit(membership, 'count) ?? instance.plan;', 'count) ?? { shares: new Map(), waitedMs: 0 };'),
   ),
   mutant(
     'PT11',
@@ -83,18 +83,13 @@ export const partitionMutants: readonly Mutant[] = [
     'PT12',
     'a new instance does not take the share of one that has left',
     ['V19'],
-    edit(
-      plan,
-      'departed[idle.length] ?? (last.size < this.#count ? idle[departed.length] : undefined)',
-      'departed[0] ?? idle[0]',
-    ),
-    edit(plan, 'isDelayed || unpaired === undefined ? idle : []', '[]'),
+    edit(plan, 'pair(departed, idle);', 'pair(departed, []);'),
   ),
   mutant(
     'PT13',
     'the delay starts again whenever the plan is considered',
     ['V19'],
-    edit(plan, 'this.#mismatchedSinceMs.get(id) ?? nowMs', 'nowMs'),
+    edit(plan, 'this.#mismatches.get(id) ??', 'new Map().get(id) ??'),
   ),
   mutant(
     'PT14',
@@ -137,5 +132,11 @@ export const partitionMutants: readonly Mutant[] = [
     'an instance whose callbacks have failed is avoided forever',
     ['V20'],
     edit(health, 'untilMs: nowMs + forMs }', 'untilMs: Number.POSITIVE_INFINITY }'),
+  ),
+  mutant(
+    'PT21',
+    'each departure has the whole delay, so a deploy after a scale-down passes the unowned share on',
+    ['V19'],
+    edit(plan, 'toMismatch(id, nowMs - carriedMs,', 'toMismatch(id, nowMs,'),
   ),
 ];

@@ -30,7 +30,8 @@ const passOnMs = 30_000;
 /** The longest time for which an instance is avoided after its callbacks have failed, and one check. */
 const avoidedMsMax = 24 * 60_000 + 6_000;
 
-type Episode = 'planned change' | 'crash loop' | 'broken instance' | 'poisoned partition' | 'faults';
+type Episode =
+  'planned change' | 'scale-down and deploy' | 'crash loop' | 'broken instance' | 'poisoned partition' | 'faults';
 
 function pickEpisode(random: Prng, weights: Partial<Record<Episode, number>>): Episode {
   return random.pick(Object.entries(weights).flatMap(([episode, weight]) => Array(weight).fill(episode)));
@@ -38,6 +39,7 @@ function pickEpisode(random: Prng, weights: Partial<Record<Episode, number>>): E
 
 const longWeights = {
   'planned change': 40,
+  'scale-down and deploy': 5,
   'crash loop': 6,
   'broken instance': 3,
   'poisoned partition': 2,
@@ -111,6 +113,7 @@ class Run {
       const hasSeveral = this.#instances.size > 1;
       this.#recent.clear();
       if (episode === 'planned change') await this.#plannedChange();
+      else if (episode === 'scale-down and deploy' && hasSeveral) await this.#scaleDownAndDeploy();
       else if (episode === 'crash loop' && hasSeveral) await this.#crashLoop();
       else if (episode === 'broken instance' && hasSeveral) await this.#brokenInstance();
       else if (episode === 'poisoned partition') await this.#poisonedPartition();
@@ -214,6 +217,36 @@ class Run {
     await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
     const moves = this.#checks.starts - starts;
     if (moves !== expected) throw new Violation('V19', `${change} moved ${moves} partitions, not ${expected}`);
+  }
+
+  /** One instance leaves, and then the others are replaced, each after its successor has started. */
+  async #scaleDownAndDeploy(): Promise<void> {
+    const { count, rebalanceDelay } = this.#options;
+    const random = this.#random;
+    // A successor that has to wait for the TTL is not there in time.
+    if (this.#cluster.clock.monotonicMs() < this.#cautiousUntilMs) return await this.#plannedChange();
+    this.#count('scale-down and deploy');
+    let [unownedMs, isMeasuring] = [0, true];
+    const measure = async (): Promise<void> => {
+      for (; isMeasuring; await this.#sleep(50)) if (this.#checks.running.length < count) unownedMs += 50;
+    };
+    const measured = measure();
+    await this.#leave(this.#pick());
+    await this.#sleep(random.between(0, rebalanceDelay));
+    for (const old of [...this.#instances]) {
+      await this.#join();
+      await this.#sleep(random.between(0, 2_000));
+      await this.#leave(old);
+      await this.#sleep(random.pick([0, random.between(0, rebalanceDelay / 2)]));
+    }
+    await this.#expectSettled(handOverMs);
+    await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
+    isMeasuring = false;
+    await measured;
+    // Each of the departures hands partitions over.
+    if (unownedMs > rebalanceDelay + (this.#instances.size + 1) * handOverMs) {
+      throw new Violation('V19', `a scale-down and a deploy left partitions unowned for ${unownedMs} ms`);
+    }
   }
 
   /** Checks at intervals that these instances work on at least `least` partitions. */
