@@ -7,7 +7,7 @@ import { decodeIdentity, encodeIdentity, type Identity, labelLengthMax } from '.
 /** The plan lists every partition in one value, and a single instance holds a lock and a watch for each. */
 export const partitionCountMax = 16_384;
 
-/** What an instance says about itself in its key. One of release 0.6.0 says nothing, and has no `host`. */
+/** What an instance says about itself in its key. */
 export interface InstanceState extends Pick<Identity, 'host' | 'pid' | 'label'> {
   /** It has not yet run for its TTL. */
   readonly isNew: boolean;

@@ -9,7 +9,7 @@ import { decodeUtf8 } from './text.ts';
 /** An instance in a group of partitions. One that has crashed is listed until its TTL has passed. */
 export interface PartitionInstance {
   readonly lease: bigint;
-  /** Undefined for an instance of release 0.6.0 that owns nothing. */
+  /** Undefined if another program wrote its keys. */
   readonly host: string | undefined;
   readonly pid: number | undefined;
   readonly label: string | undefined;
@@ -62,8 +62,8 @@ function toGroup(keys: GroupKey[]): PartitionGroup {
   const leases = new Set([...states.keys(), ...[...locks.values()].map(({ lease }) => lease)]);
   const instances = [...leases].map((lease): PartitionInstance => {
     const [state, partitions] = [states.get(lease), shares.get(lease) ?? []];
-    const lock = locks.get(partitions[0] ?? -1);
-    const { host, pid, label } = lock === undefined ? (state ?? {}) : decodeIdentity(lock.value);
+    // One that is leaving has no key, but holds a lock.
+    const { host, pid, label } = state ?? decodeIdentity((locks.get(partitions[0] as number) as GroupKey).value);
     const status = state === undefined ? 'leaving' : state.isAvoided ? 'avoided' : state.isNew ? 'new' : 'ok';
     return { lease, host, pid, label, status, partitions, error: state?.error };
   });

@@ -56,10 +56,10 @@ export class Newcomers {
   }
 }
 
-/** The instances that have yet to answer the last join. Those of release 0.6.0 have no host, and never answer. */
+/** The instances that have yet to answer the last join. */
 export function findUnanswered(keys: readonly InstanceKey[]): readonly InstanceKey[] {
   const index = keys.findLastIndex(({ isNew }) => isNew);
   const joined = keys[index]?.createRevision ?? 0n;
-  const asked = keys.slice(1, Math.max(1, index)).filter(({ host }) => host !== undefined);
+  const asked = keys.slice(1, Math.max(1, index));
   return asked.slice(-answersMax).filter(({ modRevision }) => modRevision < joined);
 }

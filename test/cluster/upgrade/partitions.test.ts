@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { Client, type PartitionContext, type Partitions } from '../../../src/client/client.ts';
-import { aborted } from '../../client/partitions/owners.ts';
+import { aborted, Owners } from '../../client/partitions/owners.ts';
 import { PartitionChecks } from '../../sim/partitions/checks.ts';
 import { buildTimeoutMs } from '../../support/build-release.ts';
 import { historyMissing, previousClient } from './previous-release.ts';
@@ -78,6 +78,22 @@ test.each([
     expect(violations).toEqual([]);
   },
 );
+
+test('an old instance follows a plan that has the used part of the delay', { timeout: 120_000 }, async () => {
+  const [owners, client] = [new Owners(), connect('new')];
+  const options = { count: 4, rebalanceDelay: '8s' };
+  const planner = await owners.join(client, 'a', options);
+  const leaving = await owners.join(connect('old'), 'b', options);
+  await expect.poll(() => owners.shares, soon).toBe('aabb');
+  await leaving.close();
+  await expect.poll(() => client.listPartitions({ group: 'tenants' }), soon).toMatchObject([{ unowned: [2, 3] }]);
+  await using _successor = await owners.join(connect('old'), 'c', options);
+  await expect.poll(() => owners.list(4), soon).toEqual([...'aacc']);
+  const { items } = await client.list({ prefix: 'partitions:tenants/4/instance:' });
+  expect(items.map(({ text }) => text).join()).toContain('"waitedMs":');
+  await planner.close();
+  await expect.poll(() => owners.list(4), soon).toEqual([...'cccc']);
+});
 
 test('F8: holders of both releases get different slots', { timeout: 120_000 }, async () => {
   const [limit, taken, seen] = [16, new Set<number>(), new Set<number>()];

@@ -58,7 +58,7 @@ function defineTests(start: () => Promise<Target>, hasHoldTimes: boolean): void 
     expect(await leasectl('partitions a')).toMatchObject({ code: 1, err: expect.stringContaining('group named "a"') });
     expect(await finding()).toMatchObject({ ok: true });
 
-    // What an instance of release 0.6.0 leaves if it crashes just after its join.
+    // A key that no instance wrote.
     const other = connect();
     await other.put('partitions:idle/11/instance:1f', '');
     expect(await rows('partitions idle')).toEqual([
