@@ -53,7 +53,11 @@ export class LockMarkers implements Predecessor {
     if (!config.bumpRevisionIfNew || config.recoveryWaitMs !== undefined) return;
     const { own, others } = listSubjects(config);
     const toPath = (subject: string): string => markerPath(folder, subject);
-    this.#writer = new MarkerWriter(folder, own.map(toPath));
+    // The successor of a local cluster waits only if it finds a marker, and this process may be killed right after it
+    // has granted a lock. So a local member writes its markers before it continues. Any other successor waits in any
+    // case, so other members write in the background, where a slow disk cannot delay their heartbeats and renewals.
+    const isOnlyEvidence = config.clusterFile === undefined && !this.mayBeElsewhere;
+    this.#writer = new MarkerWriter(folder, own.map(toPath), isOnlyEvidence);
     this.#foundUntilMs = Math.max(0, ...[...own, ...others].map(toPath).map(readUntilMs));
     this.#untilMs = this.#foundUntilMs;
   }
@@ -68,8 +72,8 @@ export class LockMarkers implements Predecessor {
   }
 
   /**
-   * The process may be killed before the next `update`, so applying a lock starts the write of the markers. They are
-   * never moved back here, because they may also cover a predecessor's locks.
+   * Call it before the commands are answered. The process may be killed before the next `update`, so applying a lock
+   * sets the markers. They are never moved back here, because they may also cover a predecessor's locks.
    */
   onApplied(commands: readonly AppliedCommand[], lessor: Lessor): void {
     if (this.#writer === undefined) return;

@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { StateMachine } from '../../../src/core/state/state-machine.ts';
 import { LockMarkers } from '../../../src/server/bootstrap/lock-markers.ts';
 import { commandEntry } from '../../core/node/harness.ts';
@@ -11,6 +11,7 @@ import { grant, leased, lock } from '../../core/node/recovery-scenarios.ts';
 const at = (port, host = 'localhost') => [{ host, port }];
 const everywhere = at(2379, '0.0.0.0');
 const elsewhere = { dataDir: 'other', listenClientUrls: at(4000), listenPeerUrls: at(4001) };
+const release = (id) => ({ type: 'deleteRange', key: lock(id).key, rangeEnd: Buffer.alloc(0), prevKv: false });
 
 function prepareMachine() {
   const folder = mkdtempSync(join(tmpdir(), 'markers-'));
@@ -45,14 +46,40 @@ test('without a folder for the markers, a predecessor is assumed', () => {
   expect(start().mayBeElsewhere).toBe(true);
 });
 
-test('a held lock is marked at once, for a successor with the same directory, port or peers', async () => {
+test('a held lock is marked at once, for a successor with the same directory, port or peers', () => {
   const { start, secondsLeft } = prepareMachine();
   apply(start(), new StateMachine(), grant(5n, 600_000), lock(5n));
   const peers = [{ peerUrls: ['http://127.0.0.1:2380'] }, { peerUrls: ['http://127.0.0.1:4001'] }];
   const successors = [{ dataDir: 'data' }, { listenClientUrls: at(2379) }, { initialCluster: peers }, {}];
-  await expect.poll(() => successors.map((same) => secondsLeft({ ...elsewhere, ...same }))).toEqual([600, 600, 600, 0]);
+  expect(successors.map((same) => secondsLeft({ ...elsewhere, ...same }))).toEqual([600, 600, 600, 0]);
   expect([secondsLeft({ recoveryWaitMs: 0 }), secondsLeft({ bumpRevisionIfNew: false })]).toEqual([0, 0]);
 });
+
+test('a local member leaves no write pending: for a longer TTL, a later time, or a lock after a deletion', () => {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => vi.useRealTimers());
+  const { start, secondsLeft } = prepareMachine();
+  const markers = start();
+  const machine = apply(markers, new StateMachine(), grant(5n, 30_000), lock(5n), grant(6n, 600_000), lock(6n));
+  expect(secondsLeft()).toBe(600);
+  vi.advanceTimersByTime(100_000);
+  void markers.update(machine, 0);
+  expect(secondsLeft()).toBe(600);
+  void markers.update(apply(markers, machine, release(5n), release(6n)), 0);
+  expect(secondsLeft()).toBe(0);
+  apply(markers, machine, lock(5n));
+  expect(secondsLeft()).toBe(30);
+});
+
+test.each([{ listenClientUrls: everywhere }, { clusterFile: { contents: { member: {} }, peerUrls: new Map() } }])(
+  'with %j, a member marks a lock without waiting for the disk',
+  async (config) => {
+    const { start, secondsLeft } = prepareMachine();
+    apply(start(config), new StateMachine(), grant(5n, 600_000), lock(5n));
+    expect(secondsLeft(config)).toBe(0);
+    await expect.poll(() => secondsLeft(config)).toBe(600);
+  },
+);
 
 test("a member marks its lock also if another member's marker already lasts longer", async () => {
   const { start, secondsLeft } = prepareMachine();
@@ -68,7 +95,6 @@ test('a key with a TTL, an idle session and a released lock leave no marker', as
   const markers = start();
   const machine = apply(markers, new StateMachine(), grant(4n, 900_000), leased('worker/7', 4n));
   apply(markers, machine, grant(5n, 600_000), lock(5n), grant(6n, 30_000), lock(6n));
-  const release = (id) => ({ type: 'deleteRange', key: lock(id).key, rangeEnd: Buffer.alloc(0), prevKv: false });
   await markers.update(apply(markers, machine, release(5n)), 0);
   expect(secondsLeft()).toBe(30);
   await markers.update(apply(markers, machine, release(6n)), 0);
