@@ -10,8 +10,9 @@ const searchedMax = 2_000;
 
 export class HeldLockTtl {
   #ms = 0;
-  /** `Lessor.changeCount` at the last search. */
-  #searchedCount: number | undefined;
+  /** The lessor of the last search, which a snapshot replaces, and its `changeCount` at that time. */
+  #searched: Lessor | undefined;
+  #searchedCount = 0;
 
   /** 0 if no lock is held. */
   get ms(): number {
@@ -25,11 +26,12 @@ export class HeldLockTtl {
     }
   }
 
-  /** Finds what `onApplied` cannot: the locks that were loaded from disk, and that locks have ended. */
+  /** Finds what `onApplied` cannot: the locks that were loaded from disk or a snapshot, and that locks have ended. */
   refresh({ lessor, scalars }: StateMachine): void {
-    const isFirstSearch = this.#searchedCount === undefined;
+    const isFirstSearch = this.#searched !== lessor;
     const mayHaveEnded = this.#ms > 0 && this.#searchedCount !== lessor.changeCount;
     if (!isFirstSearch && !mayHaveEnded) return;
+    this.#searched = lessor;
     this.#searchedCount = lessor.changeCount;
     if (lessor.attachedKeyCount === 0) {
       this.#ms = 0;

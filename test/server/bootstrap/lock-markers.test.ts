@@ -81,6 +81,14 @@ test.each([{ listenClientUrls: everywhere }, { clusterFile: { contents: { member
   },
 );
 
+test('a lock that arrives in a snapshot is marked', async () => {
+  const { start, secondsLeft } = prepareMachine();
+  const markers = start();
+  await markers.update(new StateMachine(), 0);
+  await markers.update(apply(start(elsewhere), new StateMachine(), grant(5n, 600_000), lock(5n)), 0);
+  expect(secondsLeft()).toBe(600);
+});
+
 test("a member marks its lock also if another member's marker already lasts longer", async () => {
   const { start, secondsLeft } = prepareMachine();
   apply(start(elsewhere), new StateMachine(), grant(5n, 600_000), lock(5n));
