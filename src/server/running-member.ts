@@ -101,13 +101,18 @@ export class RunningMember {
   /** Starts the monitors and opens the client ports. Returns before the latter if the member is to stop. */
   async #startUp(signal: AbortSignal): Promise<void> {
     const { config, booted, credentials, log } = this.#deps;
-    const { loop, node, member, portOptions } = this.#parts;
+    const { loop, node, member, recovery, portOptions } = this.#parts;
     const isCancelled = (): boolean => signal.aborted || this.#isStopping;
     // A sole voter leads as soon as its node runs. Leases would then expire while their holders cannot connect.
     if (config.clusterFile !== undefined && isSoleVoter(node)) {
       await this.#confirmStillAlone(config.clusterFile, signal);
       if (isCancelled()) return;
     }
+    // The data may hold a lock whose markers are over. A renewal would then leave its holder unknown to a successor,
+    // and the node serves renewals before the member is ready. So the markers are kept from the node's start.
+    const updateMarkers = (): void => void recovery.updateMarkers(member, node.machine);
+    updateMarkers();
+    this.#every(markerIntervalMs, updateMarkers);
     loop.start(node);
     // `createListeners` is slow in a new process, and `space.measure` may trigger a full garbage collection. Together
     // they could delay heartbeats, so the node gets a turn between them.
@@ -199,7 +204,6 @@ export class RunningMember {
     if (!(await recovery.recover(member, log, isStopping))) return;
 
     member.isReady = true;
-    this.#every(markerIntervalMs, () => void recovery.updateMarkers(member, node.machine));
     if (booted.foundDamage) void peerPort.peers.reportDiskDamage();
     void logins.syncTokenActivity();
     if (config.clusterFile !== undefined) void announcePeerUrls(member, [config.clusterFile.url], isStopping);

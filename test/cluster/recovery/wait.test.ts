@@ -2,13 +2,15 @@
  * What clients and operators see of the wait after a recovery, and of a local cluster that is deleted (S16).
  * @module-tag slow
  */
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, renameSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
 import { until } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
+import { lastingTempDir } from '../../../src/platform/files.ts';
+import { markerPath, readUntilMs } from '../../../src/server/bootstrap/marker-files.ts';
 import { runLeasectl } from '../../tools/cli/run-leasectl.ts';
 import { RestoredCluster } from '../support/restored-cluster.ts';
 import { readDataFormat } from '../upgrade/recorded-member.ts';
@@ -138,6 +140,34 @@ test('a local cluster that is deleted waits only for a lock that was still held'
   await third.put('worker/7', 'alive', { ttl: '60s' });
   await third.lock('ledger', () => expect([held.held(), performance.now() > believesUntilMs]).toEqual([false, true]));
   await machine.stop('SIGTERM');
+});
+
+test('a member that restarts marks a held lock before it renews the lease', async () => {
+  const machine = await prepareMachine();
+  const { member } = await machine.start();
+  await post(member, '/v3/lease/grant', { ID: 7, TTL: 60 });
+  await post(member, '/v3/lock/lock', { name: btoa('ledger'), lease: 7 });
+  // Applying the lock from the WAL would mark it, so it must be in the backend. A compaction writes that.
+  const { header } = await (await post(member, '/v3/kv/put', { key: btoa('later') })).json();
+  await post(member, '/v3/kv/compaction', { revision: header.revision, physical: true });
+  await machine.stop('SIGTERM');
+  // The markers are over, as after an outage.
+  const subjects = [machine.dataDir, `${member.clientPort}`, `${member.peerPort}`];
+  const markers = subjects.map((subject) => markerPath(lastingTempDir(), subject));
+  for (const marker of markers) utimesSync(marker, new Date(), new Date());
+
+  const restarted = machine.launch();
+  let sentMs = 0;
+  const renew = async () => {
+    sentMs = Date.now();
+    const response = await post(restarted, '/v3/lease/keepalive', { ID: 7 }).catch(() => undefined);
+    return (await response?.json())?.result?.TTL === '60';
+  };
+  await restarted.until(renew, 'a renewal', 60_000, 5);
+  await machine.stop('SIGKILL');
+  const untilMs = Math.min(...markers.map(readUntilMs));
+  for (const marker of markers) rmSync(marker);
+  expect(untilMs - sentMs).toBeGreaterThanOrEqual(60_000);
 });
 
 test('a follower that stops before it has applied a release leaves no wait behind', { tags: ['posix'] }, async () => {
