@@ -1,15 +1,14 @@
 /** `npm run bench -- locks`: the duration and rate of locks in Node.js, beside the libraries that its users know. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { median } from '../../../src/base/quantile.ts';
 import { TcpProxy } from '../../../src/platform/tcp-proxy.ts';
-import { cachedBuild, runCommand } from '../../compat/build-cache.ts';
+import { runCommand } from '../../compat/build-cache.ts';
 import { withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Benchmark, select } from '../options.ts';
 import { medianWithRange, progress, type Row, table } from '../report.ts';
 import { withClusters } from '../with-clusters.ts';
+import { installPackages } from './packages.ts';
 import { type Servers, startPostgres, startRedis } from './servers.ts';
 
 interface Workload {
@@ -58,7 +57,7 @@ export const locks: Benchmark = {
     prepareTargets('both');
     const selected = select(Object.keys(workloads), options.only);
     const needsPeers = selected.some((name) => workloads[name]?.isHttp !== true);
-    const packages = needsPeers ? await installPeerPackages() : undefined;
+    const packages = needsPeers ? await installPackages('lock-peers', peerPackages) : undefined;
     const rounds = selected.flatMap((name) => Array.from({ length: options.rounds }, (_, index) => ({ name, index })));
     const results = new Map(selected.map((name): [string, Round[]] => [name, []]));
     const run = async (servers: readonly Servers[], { name, index }: (typeof rounds)[number]): Promise<void> => {
@@ -91,14 +90,6 @@ function withServers(
       return withClusters(starts, (...servers) => work(servers));
     }),
   );
-}
-
-function installPeerPackages(): Promise<string> {
-  return cachedBuild('lock-peers', peerPackages, async (folder) => {
-    progress(`installing ${peerPackages.join(', ')}`);
-    writeFileSync(join(folder, 'package.json'), '{}');
-    await runCommand('npm', ['install', '--ignore-scripts', ...peerPackages], { cwd: folder });
-  });
 }
 
 /** Gives clients the same delay as the members have between them. */

@@ -1,4 +1,4 @@
-/** Starts the servers that the lock benchmark compares with leasehold and etcd. */
+/** Starts the servers that the benchmarks of locks and schedules compare with leasehold and etcd. */
 import { type SpawnOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -25,13 +25,13 @@ interface Program {
 
 const startMsMax = 30_000;
 
-/** Three independent servers, as Redlock requires, that sync every write. */
-export async function startRedis(): Promise<Servers> {
+/** Independent servers that sync every write. Redlock requires three. */
+export async function startRedis(count = 3): Promise<Servers> {
   if (spawnSync('redis-server', ['--version']).error !== undefined) {
     throw new MissingPrerequisite("there is no Redis server; install Debian's redis-server");
   }
   const folder = mkdtempSync(join(tmpdir(), 'bench-redis-'));
-  const ports = await freePorts(3);
+  const ports = await freePorts(count);
   const programs = ports.map((port): Program => {
     const dir = join(folder, `${port}`);
     mkdirSync(dir);
