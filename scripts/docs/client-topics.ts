@@ -34,7 +34,7 @@ export const topics: readonly Topic[] = [
     title: 'Scheduled jobs',
     module,
     guide: 'jobs.md',
-    methods: 'schedule once job',
+    methods: 'schedule once job listJobs',
     sources: /client\/(once\/|listing\/job)/,
   },
   {

@@ -38,7 +38,10 @@ import { QueueMonitors } from './lock/queue-monitor.ts';
 import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { openSession, type Session, type SessionOptions } from './lock/session.ts';
 import { type UnlockOptions, unlock, unlockUsage } from './lock/unlock.ts';
+import { RecentTime } from './once/cluster-time.ts';
 import { JobControl } from './once/control.ts';
+import { type JobSummary, type ListJobsOptions, listSummaries } from './once/details.ts';
+import { JobWatches } from './once/job-watches.ts';
 import { OnceCall } from './once/once.ts';
 import {
   type Job,
@@ -50,8 +53,8 @@ import {
   scheduleUsage,
 } from './once/options.ts';
 import type { OnceResult } from './once/result.ts';
-import { Schedule } from './once/schedule.ts';
-import type { OnceParts } from './once/start.ts';
+import { Schedule, type ScheduleParts } from './once/schedule.ts';
+import { Turns } from './once/turns.ts';
 import { type ClientOptions, type ClusterFileOptions, resolveOptions } from './options.ts';
 import { type ListPartitionsOptions, listPartitions } from './partitions/list.ts';
 import {
@@ -138,7 +141,9 @@ export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { UnlockOptions } from './lock/unlock.ts';
-export type { JobControl, JobDetails, PauseOptions, RunOptions } from './once/control.ts';
+export type { JobControl, PauseOptions, RunOptions } from './once/control.ts';
+export type { JobDetails, JobSummary, ListJobsOptions } from './once/details.ts';
+export { type NextTimesOptions, nextTimes } from './once/next-times.ts';
 export type { Job, JobContext, OnceOptions, OnceSettings, ScheduleFailure, ScheduleOptions } from './once/options.ts';
 export type { RequestedRun } from './once/requested-run.ts';
 export type { OnceResult, Skipped } from './once/result.ts';
@@ -189,7 +194,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readonly #queueParts: QueueParts;
   readonly #sessions: ImplicitSessions;
   readonly #locks: Locks;
-  readonly #onceParts: OnceParts;
+  readonly #jobParts: ScheduleParts;
   readonly #startingRegistrations: Limiter;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
@@ -243,11 +248,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
     };
     this.#sessions = new ImplicitSessions(this.leaseParts);
     this.#locks = new Locks(this.#queueParts, this.#sessions, options?.label);
-    this.#onceParts = {
+    this.#jobParts = {
       ...this.leaseParts,
       locks: this.#locks,
       leaseTimings: new Map(),
-      load: { count: 0 },
+      turns: new Turns(clock),
+      watchPool: this.watchPool,
+      watches: new JobWatches(this.watchPool),
+      recentTime: new RecentTime(clock),
     };
     if (routing.thread !== undefined) startThread(this.leaseParts, routing.thread);
   }
@@ -448,8 +456,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * await using job = await client.schedule('nightly', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' }, sendReport);
    */
   async schedule(name: string, options: ScheduleOptions, job: Job<unknown>): Promise<Schedule> {
-    const parts = { ...this.#onceParts, watchPool: this.watchPool };
-    return await Schedule.open(parts, parseScheduleRequest(name, options), job);
+    return await Schedule.open(this.#jobParts, parseScheduleRequest(name, options), job);
   }
 
   /**
@@ -462,7 +469,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
    * if (!result.ran) log.info(result.message);
    */
   async once<T>(name: string, options: OnceOptions, job: Job<T>): Promise<OnceResult<T>> {
-    return await new OnceCall(this.#onceParts, parseOnceRequest(name, options)).run(job);
+    return await new OnceCall(this.#jobParts, parseOnceRequest(name, options)).run(job);
   }
 
   /**
@@ -472,6 +479,16 @@ export class Client extends LeaseClient implements AsyncDisposable {
    */
   job(name: string): JobControl {
     return new JobControl(this.clientContext, name, formatIdentity(this.#locks.identify({})));
+  }
+
+  /**
+   * Lists the jobs of `schedule` and `once` in the client's namespace, sorted by name, except those that were
+   * unscheduled.
+   * @example
+   * const failed = (await client.listJobs({ prefix: 'tenant/' })).filter(({ status }) => status === 'failed');
+   */
+  listJobs(options: ListJobsOptions = {}): Promise<readonly JobSummary[]> {
+    return listSummaries(this.clientContext, options);
   }
 
   /**
@@ -597,6 +614,7 @@ checkMethods(Client.prototype, [
   'await client.register(key, value, { codec, session, ttl, timeout, signal }?)',
   'client.registry({ format, prefix, ttl }?)',
   'client.job(job)',
+  'await client.listJobs({ prefix, timeout, signal }?)',
   unlockUsage,
   onceUsage,
   partitionsUsage,

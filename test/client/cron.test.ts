@@ -1,5 +1,6 @@
 /** The times of cron expressions, compared with readings of each zone's clock. */
-import { beforeAll, expect, test, vi } from 'vitest';
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { nextTimes } from '../../src/client/client.ts';
 import { Cron, parseCron } from '../../src/client/once/cron.ts';
 import { scheduledTimes } from '../sim/once/calendar.ts';
 
@@ -150,4 +151,27 @@ test.each([
 test('a stored expression that is now refused keeps the times that it had', () => {
   const cron = new Cron('0 12 * * ? *', 'UTC', expect.fail);
   expect(iso(cron.next(Date.parse('2027-02-27T04:00Z')))).toBe('2027-02-27T04:12');
+});
+
+test('nextTimes returns the times of a schedule in its zone', () => {
+  vi.useFakeTimers({ now: Date.UTC(2027, 2, 26, 12) });
+  onTestFinished(() => vi.useRealTimers());
+  expect(nextTimes('30 2 * * *', { timeZone: 'Europe/Berlin', count: 3 })).toEqual([
+    '2027-03-27T01:30:00.000Z',
+    '2027-03-28T01:00:00.000Z',
+    '2027-03-29T00:30:00.000Z',
+  ]);
+  expect(nextTimes(' @yearly\n').map((time) => time.slice(0, 4))).toEqual(['2028', '2029', '2030', '2031', '2032']);
+});
+
+test.each([
+  ['0 0 30 2 *', {}, /^the cron expression "0 0 30 2 \*" matches no date$/],
+  ['0 12 * * ? *', {}, /0 12 \* \* \*/],
+  ['', {}, /is not a cron expression/],
+  ['@daily', { timeZone: 'BST' }, /Europe\/London/],
+  ['@daily', { count: 1e9 }, /from 1 to 1000/],
+  [undefined, {}, /Usage: nextTimes/],
+])('nextTimes refuses %j with %j', (cron, options, message) => {
+  const expected = { code: 'invalid_argument', message: expect.stringMatching(message) };
+  expect(() => nextTimes(cron, options)).toThrow(expect.objectContaining(expected));
 });

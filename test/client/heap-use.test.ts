@@ -52,7 +52,7 @@ test('an idle schedule takes a bounded amount of memory', async () => {
   await using client = new Client({ endpoints: target.endpoints, timeout: '60s' });
   // Half a year from now.
   const options = { cron: `0 0 1 ${((new Date().getMonth() + 6) % 12) + 1} *`, timeZone: 'Europe/Berlin' };
-  const bytes = await measureBytes(2, (name) =>
+  const bytes = await measureBytes(0, (name) =>
     Promise.all(Array.from({ length: count }, (_, at) => client.schedule(`${name}-${at}`, options, () => {}))),
   );
   expect(bytes).toBeGreaterThan(1_000);

@@ -1,5 +1,6 @@
 /** `client.job`, and how a time keeps its identity under schedules, `once` and an operator's runs. */
 import { describe, expect, test } from 'vitest';
+import { unlessAborted } from '../../src/client/abort.ts';
 import { fail, nightly, scheduled } from './scheduled.ts';
 
 const hourly = { cron: '0 * * * *', catchUp: '3d' };
@@ -66,6 +67,44 @@ describe.each([false, true])('on etcd: %s', (etcd) => {
   );
 
   test(
+    'unscheduling a paused job reaches its instances at once, which make up nothing of the pause',
+    run(async ({ start, wait, runs, errors, other }) => {
+      const job = other.job('a');
+      await Promise.all([1, 2].map(() => start({ cron: '* * * * *', catchUp: '1h' })));
+      await wait(70_000);
+      await job.pause();
+      await wait(200_000);
+      await job.unschedule();
+      await wait(1_000);
+      expect(await job.show()).toMatchObject({ status: 'ok', next: at('01 00:05') });
+      await wait(40_000);
+      expect([runs, errors]).toEqual([['01 00:01', '01 00:05'], []]);
+    }),
+  );
+
+  test(
+    'show lists the failed times until each is repeated, whatever has succeeded since',
+    run(async ({ start, skipTo, other }) => {
+      const job = other.job('a');
+      let isBroken = false;
+      await start(hourly, () => isBroken && fail());
+      await skipTo('01 01:10');
+      isBroken = true;
+      await skipTo('01 04:10');
+      await job.run({ at: '2025-12-31 23:00:00+00' }).catch(() => {});
+      isBroken = false;
+      await skipTo('01 12:10');
+      const backfill = '2025-12-31T23:00:00.000Z';
+      const failures = [...['01 04:00', '01 03:00', '01 02:00'].map(at), backfill];
+      expect(await job.show()).toMatchObject({ status: 'ok', failures });
+      await job.run({ at: 'Thu Jan 1 04:00:00 2026 +0100' });
+      isBroken = true;
+      await job.run({ at: at('01 01:00'), force: true }).catch(() => {});
+      expect((await job.show()).failures).toEqual([at('01 04:00'), at('01 02:00'), backfill]);
+    }),
+  );
+
+  test(
     'a pause lets a run end, and holds back its further attempts',
     run(async ({ start, wait, runs, other }) => {
       await start({ cron: '1 0 * * *', attempts: 2 }, () => wait(10_000).then(fail));
@@ -102,13 +141,12 @@ describe.each([false, true])('on etcd: %s', (etcd) => {
   test(
     'run repeats a failed time on one instance, refuses it after its success, and runs it if forced',
     run(async ({ start, skipTo, runs, other }) => {
-      const stderr = `${'x'.repeat(5_000)}\nno space left\n`;
       let isBroken = true;
-      const work = () => (isBroken ? Promise.reject(Object.assign(new Error('disk full'), { stderr })) : undefined);
+      const work = () => (isBroken ? fail() : undefined);
       await Promise.all([1, 2].map(() => start(nightly, work)));
       await skipTo('01 02:30');
       const job = other.job('a');
-      const cause = { attempt: 2, error: 'disk full', stderr: stderr.slice(-1_000) };
+      const cause = { attempt: 2, error: 'disk full' };
       await expect(job.run()).rejects.toMatchObject({ code: 'job_failed', cause });
       isBroken = false;
       const both = await Promise.all([job.run(), job.run()]);
@@ -185,7 +223,7 @@ test('the request of an operator who has died starts no run later', () =>
 
 test.each([
   ['run', { at: '2025-12-31' }, 'is not a time with an offset, such as 2025-12-31T02:30:00.000Z'],
-  ['run', { at: '2025-02-30T02:30:00Z' }, 'is not a time with an offset'],
+  ['run', { at: '2025-02-30T02:30:00Z' }, 'February 2025 has the days 1 to 28'],
   ['run', { at: '2025-12-30T02:30:00+01:00' }, 'the nearest are 2025-12-29T02:30:00.000Z and 2025-12-30T02:30:00.000Z'],
   ['run', { at: at('01 02:30'), force: true }, 'lies in the future'],
   ['run', { at: 5 }, 'the option at must be a Date'],
@@ -217,8 +255,8 @@ test('run refuses a job of once with cron at once, until an instance has its sch
     await expect(job.run({ force: true })).rejects.toMatchObject(refusal);
     const { schedule } = await start(nightly);
     expect(await job.run({ force: true })).toMatchObject({ attempt: 2 });
-    // Release 0.6.0 drops the fields that it does not know.
-    await other.put('once:a%schedule', (await other.get('once:a%schedule')).text.replace(/,"attempts":1/, ''));
+    // The instance stores its schedule again, with all that a request needs.
+    await job.unschedule();
     await skipTo('01 03:00');
     expect(await job.run({ force: true })).toMatchObject({ attempt: 3 });
     await schedule.close();
@@ -242,6 +280,75 @@ test('a backfill that succeeds does not hide a failed night, and one that fails 
     await expect(job.run({ at: old })).rejects.toMatchObject({ code: 'job_failed' });
     expect(await job.show()).toMatchObject({ status: 'failed', failed: old });
     await expect(job.run()).rejects.toThrow(`the time that has failed is ${old}`);
+  }));
+
+test('of many failed times, show lists the latest, and no repeated one returns when its name is archived', () =>
+  scheduled(async ({ start, wait, other }) => {
+    const job = other.job('a');
+    const time = (second) => new Date(Date.UTC(2026, 0, 1, 0, 0, second)).toISOString();
+    const failsOnce = ({ occurrence, attempt }) => occurrence <= time(110) && attempt === 1 && fail();
+    await start({ cron: '* * 0 * * *', catchUp: '1h' }, failsOnce);
+    await wait(115_000);
+    await job.pause();
+    const { failures } = await job.show();
+    expect([failures.length, failures[0], failures[99]]).toEqual([100, time(110), time(11)]);
+    const since = await job.failuresSince({ kind: 'time', timeMs: Date.parse(time(8)) }, {});
+    expect([since.failures.length, since.forgotten]).toEqual([103, undefined]);
+    for (const each of since.failures.slice(1)) await job.run({ at: each });
+    expect(await other.count({ prefix: 'once:a%ran/' })).toBe(2);
+    expect((await job.show()).failures.slice(0, 2)).toEqual([time(110), time(7)]);
+  }));
+
+test('listJobs has the jobs with a prefix, except those that were unscheduled, until they return', () =>
+  scheduled(async ({ skipTo, other }) => {
+    const names = async (prefix) => (await other.listJobs({ prefix })).map(({ name }) => name);
+    const open = (name) => other.schedule(name, { ...nightly, onError() {} }, () => name === 't/1' && fail());
+    const schedules = await Promise.all(['t/1', 't/2', 'u'].map(open));
+    await other.once('t/every', { every: '1h' }, () => {});
+    await skipTo('01 02:30');
+    await other.job('t/2').run({ at: '2025-12-30T02:30:00Z' });
+    expect(await other.listJobs({ prefix: 't/' })).toMatchObject([
+      { name: 't/1', status: 'failed', cron: nightly.cron, next: at('02 02:30'), runs: [{ error: 'disk full' }] },
+      { name: 't/2', status: 'ok' },
+      { name: 't/every', cron: undefined },
+    ]);
+    await Promise.all(schedules.map((each) => each.close()));
+    for (const name of await names('t/')) {
+      expect([await other.job(name).unschedule(), await other.job(name).unschedule()]).toEqual([true, false]);
+    }
+    expect(await names()).toEqual(['u']);
+    await open('t/2');
+    await expect(other.job('t/2').run()).rejects.toThrow('has already succeeded');
+    await other.once('t/every', { every: '1h' }, () => {});
+    expect(await names()).toEqual(['t/2', 't/every', 'u']);
+  }));
+
+test('a job stays removed if an instance closes and unschedules it while it is storing the schedule again', () =>
+  scheduled(async ({ start, wait, other }) => {
+    const { schedule, client } = await start(nightly);
+    const { calls } = client.clientContext;
+    const send = calls.call.bind(calls);
+    // A write is slow to be applied, and cancelling its call does not stop that.
+    calls.call = (name, request, plan, { signal = new AbortController().signal }) => {
+      const response = wait(plan.kind === 'read' ? 0 : 1_000).then(() => send(name, request, plan));
+      return unlessAborted(response, signal);
+    };
+    await other.job('a').unschedule();
+    await wait(500);
+    await schedule.close();
+    await other.job('a').unschedule();
+    await wait(2_000);
+    expect(await other.listJobs()).toEqual([]);
+  }));
+
+test('a job that is unscheduled during its last run records the result, and leaves the list', () =>
+  scheduled(async ({ start, wait, other }) => {
+    const { schedule } = await start({ cron: '1 0 * * *' }, () => wait(20_000));
+    await wait(65_000);
+    const closed = schedule.close();
+    await other.job('a').unschedule();
+    await closed;
+    expect([(await other.job('a').show()).runs[0].result, await other.listJobs()]).toEqual(['succeeded', []]);
   }));
 
 test('a backfill does not hide a missed night', () =>
@@ -409,6 +516,22 @@ describe('after a restore of the keys', () => {
       expect([runs, errors]).toEqual([expected, reported]);
     }),
   );
+
+  test("F14: a start that shares another job's read notices the recovery", () =>
+    scheduled(async (setup) => {
+      const { start, wait, runs, errors } = setup;
+      const { client } = await start({ cron: '1 0 * * *' });
+      await client.schedule('often', { cron: '* * * * * *', onError() {} }, () => {});
+      await wait(50_000);
+      // The restored keys are those that the instance knows, and the old cluster has run 00:01 on another instance.
+      const { calls } = client.clientContext;
+      const [send, { revision }] = [calls.call.bind(calls), await client.put('x', '')];
+      const recovery = { recoveryRevision: revision, recoveryTimeMs: BigInt(Date.parse(at('01 00:01')) + 500) };
+      calls.call = async (...args) => ({ ...(await send(...args)), ...recovery });
+      await client.schedule('new', { cron: '* * * * * *' }, () => {});
+      await wait(20_000);
+      expect([runs, errors]).toEqual([[], [expect.stringMatching(/^unknown: /)]]);
+    }));
 
   test('F14: an instance that has seen the run does not repeat it, even on etcd', () =>
     scheduled(

@@ -1,5 +1,6 @@
 /** Which instance of a schedule makes a run, and what that costs. */
 import { expect, test, vi } from 'vitest';
+import { RecentTime } from '../../src/client/once/cluster-time.ts';
 import { onHost } from './on-host.ts';
 import { fail, scheduled } from './scheduled.ts';
 
@@ -117,4 +118,78 @@ test('V21: an instance that fails one job goes last for it, although its other j
     await setup.wait(80_000);
     const failed = runs.filter((run) => /^bad [0-4]/.test(run));
     expect([runs.length, failed]).toEqual([30, [...new Set(failed)]]);
+  }));
+
+/** Opens `count` jobs on each instance, which are all due at 00:01, and returns the clients and their calls. */
+async function openBurst({ newHost }, instances, count, job) {
+  const clients = Array.from({ length: instances }, (_, index) => onHost(`host-${index}`, () => newHost().client()));
+  for (const [index, client] of clients.entries()) {
+    const options = { cron: '1 0 * * *', onError };
+    await Promise.all(Array.from({ length: count }, (_, n) => client.schedule(`job-${n}`, options, () => job(index))));
+  }
+  const spies = clients.map((client) => vi.spyOn(client.clientContext.calls, 'call'));
+  return { clients, countCalls: () => spies.flatMap((spy) => spy.mock.calls).length };
+}
+
+test.each([1, 3, 12])(
+  'a burst of 200 short runs on %i instances starts at once, with four calls for each',
+  (instances) =>
+    scheduled(async (setup) => {
+      const lateMs = [];
+      const { countCalls } = await openBurst(setup, instances, 200, () => lateMs.push(setup.clock.wallMs() % 60_000));
+      await setup.wait(70_000);
+      expect(lateMs).toHaveLength(200);
+      expect(Math.max(...lateMs)).toBeLessThan(500);
+      expect(countCalls()).toBeLessThanOrEqual(4 * 200);
+    }),
+);
+
+test('V21: a burst of long runs spreads, although one instance has stored all schedules', () =>
+  scheduled(async (setup) => {
+    const counts = [0, 0, 0];
+    await openBurst(setup, 3, 210, (index) => setup.wait(10_000 + counts[index]++));
+    await setup.wait(80_000);
+    expect(counts[0] + counts[1] + counts[2]).toBe(210);
+    expect(Math.max(...counts)).toBeLessThan(80);
+  }));
+
+test('V21: an instance that fails at once gets little of a burst, although it has stored all schedules', () =>
+  scheduled(async (setup) => {
+    const counts = [0, 0, 0];
+    await openBurst(setup, 3, 210, (index) => ++counts[index] && index === 0 && fail());
+    await setup.wait(70_000);
+    expect(counts[0] + counts[1] + counts[2]).toBe(210);
+    expect(counts[0]).toBeLessThan(50);
+  }));
+
+test('F14: a start shares a read only if that is recent, and agrees with its copy on the time', () => {
+  const now = { monotonic: 0, wall: 0 };
+  const recent = new RecentTime({ monotonicMs: () => now.monotonic, wallMs: () => now.wall });
+  const at = (nowMs) => ({ state: { recoveryRevision: 0n }, nowMs });
+  expect(recent.confirms(at(5_000))).toBe(false);
+  recent.record(at(5_000));
+  Object.assign(now, { monotonic: 100, wall: 100 });
+  expect([5_100, 5_900, 3_600_000].map((ms) => recent.confirms(at(ms)))).toEqual([true, false, false]);
+  // Only one start reads again before the read is too old.
+  Object.assign(now, { monotonic: 1_500, wall: 1_500 });
+  expect([1, 2, 3].map(() => recent.confirms(at(6_500)))).toEqual([false, true, true]);
+  // The machine was suspended.
+  now.wall += 60_000;
+  expect(recent.confirms(at(6_500))).toBe(false);
+});
+
+test("an operator reaches a schedule that shares its client's watch, and closing all ends that watch", () =>
+  scheduled(async ({ newHost, wait, other }) => {
+    const [host, runs] = [newHost(), []];
+    const client = host.client();
+    const open = (_, n) => client.schedule(`job-${n}`, { cron: '@yearly' }, () => runs.push(n));
+    const schedules = await Promise.all(Array.from({ length: 40 }, open));
+    await wait(1_000);
+    for (const n of [0, 39]) await other.job(`job-${n}`).run({ force: true });
+    await other.job('job-38').unschedule();
+    await wait(1_000);
+    expect([runs, (await other.listJobs()).length]).toEqual([[0, 39], 40]);
+    await Promise.all(schedules.map((each) => each.close()));
+    await client.close();
+    expect(host.pending).toBe(0);
   }));

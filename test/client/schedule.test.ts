@@ -300,6 +300,50 @@ test.each([
   }),
 );
 
+test.each([
+  ['the 15th to the 1st', '0 9 15 * *', '0 9 1 * *', '02-15T09', '03-02T09', ['03-15T09', '04-01T09']],
+  ['23:00 to 06:00, at noon', '0 23 * * *', '0 6 * * *', '01-02T23', '01-03T12', ['01-03T23', '01-04T06']],
+  ['the same on weekdays', '0 23 * * 1-5', '0 6 * * 1-5', '01-02T23', '01-05T12', ['01-05T23', '01-06T06']],
+  ['Friday to Monday, on a Wednesday', '0 9 * * FRI', '0 9 * * MON', '01-02T09', '01-07T09', ['01-09T09', '01-12T09']],
+  ['Sunday to Monday, on a Tuesday', '0 9 * * SUN', '0 9 * * MON', '01-04T09', '01-06T09', ['01-11T09', '01-12T09']],
+  ['the 15th to the 1st, after the run', '0 9 15 * *', '0 9 1 * *', '02-15T09', '02-20T09', ['03-01T09']],
+  ['the 1st to the 15th, after both', '0 9 1 * *', '0 9 15 * *', '02-01T09', '02-20T09', ['03-15T09']],
+  ['twice a month to once', '0 9 1,25 * *', '0 9 2 * *', '02-01T09', '02-03T09', ['03-02T09']],
+])('V18: a move from %s leaves no period without a run, and adds none', (_, before, after, lastRun, deploy, expected) =>
+  scheduled(async ({ cluster, start, wait, errors }) => {
+    const occurrences = [];
+    const job = ({ occurrence }) => occurrences.push(occurrence.slice(5, 13));
+    const moveTo = (time, byMs = 0) => {
+      cluster.setTime(new Date(Date.parse(`2026-${time}:00Z`) + byMs));
+      return wait(70_000);
+    };
+    await moveTo(lastRun, -3_600_000);
+    const old = await start({ cron: before }, job);
+    for (const time of [lastRun, deploy]) await moveTo(time);
+    await old.schedule.close();
+    // The expression is restarted in between, as by another deploy.
+    await (await start({ cron: after }, job)).schedule.close();
+    await start({ cron: after }, job);
+    for (const time of expected) await moveTo(time);
+    expect([occurrences, errors]).toEqual([[lastRun, ...expected], []]);
+  }),
+);
+
+test('a success whose response is lost stays one, although it has released the lock for later runs', () =>
+  scheduled(async ({ start, newHost, wait, runs, errors }) => {
+    const host = newHost();
+    const options = { cron: '*/2 * * * * *', ttl: '30s' };
+    const { schedule } = await start(options, () => void host.isolate('answers'), host);
+    await wait(3_000);
+    const closed = schedule.close();
+    await start(options);
+    await wait(4_000);
+    expect(runs.length).toBeGreaterThan(1);
+    host.heal();
+    await closed;
+    expect([errors, warn.mock.calls]).toEqual([[], []]);
+  }));
+
 test('instances with different expressions run the times of both, each once', () =>
   scheduled(async ({ start, wait, runs, errors }) => {
     await Promise.all(['*/2 * * * *', '*/3 * * * *'].map((cron) => start({ cron })));

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import * as fs from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { JobScan } from '../../src/client/listing/job-scan.ts';
+import { Cron } from '../../src/client/once/cron.ts';
 import { TimeZone } from '../../src/client/once/time-zone.ts';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 
@@ -19,6 +20,8 @@ const noop = () => {};
 /** Returns a function under which all clocks are an hour behind those of the real time zone data. */
 function otherZoneData() {
   const [hasOtherData, { offsetMs }] = [new AsyncLocalStorage(), TimeZone.prototype];
+  // Instances with other data are other processes, which share no results.
+  vi.spyOn(Cron, 'of').mockImplementation((...args) => new Cron(...args));
   vi.spyOn(TimeZone.prototype, 'offsetMs').mockImplementation(function (atMs) {
     return offsetMs.call(this, atMs) - (hasOtherData.getStore() ? hourMs : 0);
   });

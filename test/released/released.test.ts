@@ -10,7 +10,7 @@ import { typeErrors } from './types.ts';
 
 /** The changelog gives the upgrade step for each removal. */
 const removedLines: readonly string[] = [];
-const removedTypes: readonly string[] = [];
+const removedTypes: readonly string[] = ["JobRun['stderr']", "JobRunMessage['stderr']"];
 
 const recorded = (name: string) => readFileSync(new URL(`${name}.txt`, import.meta.url), 'utf8');
 

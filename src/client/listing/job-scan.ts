@@ -30,31 +30,43 @@ export class JobScan extends KeyScan {
 
   /** The jobs whose name, preceded by their namespace, begins with `prefix`. */
   async readJobs(namespaces: readonly string[], prefix = '', keysMax = Number.POSITIVE_INFINITY): Promise<JobInfo[]> {
+    return listJobs(await this.#readKeys(namespaces, prefix, keysMax));
+  }
+
+  async #readKeys(namespaces: readonly string[], prefix: string, keysMax: number): Promise<Map<string, StoredKey>> {
     const keys = new Map<string, StoredKey>();
     for (const namespace of namespaces) {
       if (!namespace.startsWith(prefix) && !prefix.startsWith(namespace)) continue;
       const start = namespace + jobLockName(prefix.slice(namespace.length));
       for await (const kv of this.scanPrefix(start, false, keysMax - keys.size)) keys.set(decodeUtf8(kv.key), kv);
     }
-    return listJobs(keys);
+    return keys;
   }
 
   /**
    * The jobs whose namespace and name together spell `fullName`. The namespace is then a prefix of that, so trying each
    * prefix finds them without reading the names of all keys, of which there may be millions. Only namespaces that
-   * begin with `outer` are tried.
+   * begin with `outer` are tried. It also finds a job that was removed.
    */
   async readJobsNamed(fullName: string, outer: string): Promise<JobInfo[]> {
     const characters = [...fullName];
     const prefixes = characters.map((_, length) => characters.slice(0, length).join(''));
     const namespaces = prefixes.filter((prefix) => prefix.startsWith(outer));
-    const found = await Promise.all(namespaces.map((namespace) => this.readJobs([namespace], fullName)));
-    return found.flat().filter(({ namespace, name }) => namespace + name === fullName);
+    const keys = await Promise.all(
+      namespaces.map((each) => this.#readKeys([each], fullName, Number.POSITIVE_INFINITY)),
+    );
+    return keys.flatMap(findJobs).filter(({ namespace, name }) => namespace + name === fullName);
   }
 }
 
-/** Finds the jobs among keys, which are given by their text. */
-export function listJobs(keys: ReadonlyMap<string, StoredKey>): JobInfo[] {
+type JobKeyValue = Pick<StoredKey, 'value' | 'createRevision'>;
+
+/** Finds the jobs among keys, which are given by their text, except those that were removed. */
+export function listJobs(keys: ReadonlyMap<string, JobKeyValue>): JobInfo[] {
+  return findJobs(keys).filter(({ isRemoved }) => !isRemoved);
+}
+
+function findJobs(keys: ReadonlyMap<string, JobKeyValue>): JobInfo[] {
   const byParent = Map.groupBy(keys, ([text]) => text.slice(0, text.lastIndexOf('/') + 1));
   const jobs = new Map<string, JobInfo>();
   const read = (text: string): Uint8Array => keys.get(text)?.value ?? new Uint8Array();

@@ -26,7 +26,7 @@ export interface JobInfo {
   readonly runs: readonly JobRun[];
   readonly schedule: CronProgress | undefined;
   readonly pauses: readonly Pause[];
-  /** The job's last run was by a cron expression, and an operator has removed its schedule. */
+  /** An operator has unscheduled the job, so lists leave it out. */
   readonly isRemoved: boolean;
   /** The latest time that was started, whether by a schedule or by its name. */
   readonly latestMs: number | undefined;
@@ -40,13 +40,13 @@ export function toJobInfo(
   { scheduled, pauses }: ScheduleValue,
 ): JobInfo {
   const runs = record === undefined ? [] : [record.lastRun, ...record.earlier];
-  const isRemoved = record !== undefined && wasLastRunByCron(record) && scheduled === undefined;
+  const isRemoved = scheduled === undefined && record !== undefined && (record.isRemoved ?? wasLastRunByCron(record));
   const times = record === undefined ? [] : startedTimes(record);
   const failed = findFailure(times, runs);
   return { namespace, name, runs, schedule: scheduled, pauses, isRemoved, latestMs: times[0]?.startMs, failed };
 }
 
-/** Only a run by `cron` stores a schedule, so only after one does a missing schedule show a removal. */
+/** A removal during a run leaves no mark in the record. But a run by `cron` stores a schedule, which is then gone. */
 function wasLastRunByCron({ period, lastRun }: JobRecord): boolean {
   const isLastRunOfPeriod = period !== undefined && period.startMs === parseTimeMs(lastRun.occurrence);
   return isLastRunOfPeriod && isCronTime(period);

@@ -32,10 +32,8 @@ export interface JobRun {
   readonly attempt: number;
   /** `lost`: the process crashed, or lost the job's lock, before it recorded a result. */
   readonly result: 'running' | 'succeeded' | 'failed' | 'lost';
-  /** The start of the error's message, if the run recorded one. */
+  /** The start of the error's message, or a command's exit status, if the run recorded one. */
   readonly error: string | undefined;
-  /** The end of a failed command's error output, or of the `stderr` of the job's error. */
-  readonly stderr?: string | undefined;
   /** Its fencing token. */
   readonly token: bigint;
   readonly host: string;
@@ -110,6 +108,8 @@ export interface JobRecord {
   readonly past?: PastTimes | undefined;
   /** The latest named occurrences that were started, oldest first. Earlier ones are in the archive. */
   readonly named: readonly NamedOccurrence[];
+  /** An operator has removed the job from the list. The next start drops this. */
+  readonly isRemoved?: true | undefined;
 }
 
 /** What the cluster expects of a job that has a cron expression. Times are in milliseconds since 1970. */
@@ -171,10 +171,13 @@ export interface ScheduleValue {
 export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], request: undefined };
 
 export const earlierRunsMax = 4;
+/** The `error` of a run whose command has failed without an exit status. */
+export const failedCommandText = 'a command failed';
 /** A lock's keys have a slash after the name, so even the job `backup:last` has no key like the record of `backup`. */
 const recordSuffix = ':last';
 /** No escaped name contains `%s`, so this key cannot be mistaken for another job's. */
 const scheduleSuffix = '%schedule';
+const dateMsMax = 8.64e15;
 const results: readonly unknown[] = ['running', 'succeeded', 'failed', 'lost'];
 const timePattern = /^(\d{4}-\d\d-(\d\d))[T ]\d\d:\d\d(:\d\d(\.\d{1,3}0*)?)?(Z|[+-]\d\d:?\d\d)$/i;
 
@@ -241,7 +244,7 @@ export function encodeJobRecord({ lastRun, earlier, ...rest }: JobRecord): strin
  */
 export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[]): JobRecord | undefined {
   try {
-    const { client, lastRun, earlier = [], period, past, named } = JSON.parse(decodeUtf8(value));
+    const { client, lastRun, earlier = [], period, past, named, isRemoved } = JSON.parse(decodeUtf8(value));
     const isValid =
       client === 'leasehold' &&
       [lastRun, ...earlier].every(isRun) &&
@@ -249,22 +252,37 @@ export function decodeJobRecord(value: Uint8Array, lockTokens?: readonly bigint[
       (past === undefined || (past.spans.every(isSpan) && fitsDate(past.forgottenMs ?? 0))) &&
       named.every((each: { readonly occurrence: unknown }) => typeof each.occurrence === 'string');
     if (!isValid) return undefined;
-    const decodeRun = (run: JobRun): JobRun => {
+    const decodeRun = (run: StoredRun): JobRun => {
+      const { occurrence, attempt, host, pid, label, startedAt, duration } = run;
       const token = BigInt(run.token);
       const isLost = run.result === 'running' && lockTokens?.includes(token) === false;
-      return { ...run, token, result: isLost ? 'lost' : run.result };
+      const [result, error] = [isLost ? 'lost' : run.result, withoutErrorOutput(run)] as const;
+      return { occurrence, attempt, result, error, token, host, pid, label, startedAt, duration };
     };
-    return { lastRun: decodeRun(lastRun), earlier: earlier.map(decodeRun), period: period ?? undefined, past, named };
+    const runs = { lastRun: decodeRun(lastRun), earlier: earlier.map(decodeRun) };
+    return { ...runs, period: period ?? undefined, past, named, isRemoved: isRemoved === true || undefined };
   } catch {
     return undefined;
   }
 }
 
+type StoredRun = Omit<JobRun, 'token'> & { readonly token: string; readonly stderr?: unknown };
+
+/**
+ * Earlier releases stored a command's error output, which may have passwords: as `stderr`, and within the message of an
+ * error of `child_process` or a similar library. Neither is decoded, so the record's next write removes both.
+ */
+function withoutErrorOutput({ error, stderr }: StoredRun): string | undefined {
+  if (error === undefined) return undefined;
+  const mayHaveOutput = error.startsWith('Command failed') || (stderr !== undefined && error.includes('\n'));
+  return mayHaveOutput ? failedCommandText : error;
+}
+
 function isRun(run: Readonly<Record<string, unknown>>): boolean {
-  const { occurrence, attempt, result, error = '', stderr = '', host, pid, label = '', startedAt, duration = 0 } = run;
+  const { occurrence, attempt, result, error = '', host, pid, label = '', startedAt, duration = 0 } = run;
   return (
     results.includes(result) &&
-    [occurrence, error, stderr, host, label].every(isText) &&
+    [occurrence, error, host, label].every(isText) &&
     [attempt, pid, duration].every(Number.isFinite) &&
     fitsDate(startedAt)
   );
@@ -291,7 +309,7 @@ function isText(value: unknown): boolean {
 }
 
 function fitsDate(ms: unknown): boolean {
-  return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime());
+  return typeof ms === 'number' && Math.abs(ms) <= dateMsMax;
 }
 
 export function encodeScheduleValue({ scheduled, pauses, request }: ScheduleValue): string {

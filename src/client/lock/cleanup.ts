@@ -75,7 +75,7 @@ export class Cleanup {
     try {
       const deadline = Deadline.of(this.#context, settings);
       const found = await this.delete(removal, { deadline });
-      await this.#finish(removal, { deadline });
+      await this.finish(removal, { deadline });
       return found;
     } catch (error) {
       void this.#retry(removal, error);
@@ -115,7 +115,7 @@ export class Cleanup {
     const { handle } = removal;
     handle.discard();
     // Releasing the last reference revokes the lease, in a call that is not repeated. If the session is lost, the
-    // cluster is probably out of reach, and that call would fail. So `#finish` then releases it, after the retries.
+    // cluster is probably out of reach, and that call would fail. So `finish` then releases it, after the retries.
     if (handle.session.held()) void handle.release();
     let retriesLeft = retriesWithoutSessionMax;
     const takeRetry = (error: unknown): boolean =>
@@ -127,11 +127,11 @@ export class Cleanup {
       );
     const policy = { signal: closed, backoffMs: retryBackoffMs, failures: 1 };
     if (takeRetry(failure)) await repeatInBackground(clock, policy, attempt);
-    await this.#finish(removal, {});
+    await this.finish(removal, {});
   }
 
   /** Runs once the key is deleted, or the retries have ended. A second release of the session has no effect. */
-  async #finish(removal: Removal, settings: CallSettings): Promise<void> {
+  async finish(removal: Removal, settings: CallSettings): Promise<void> {
     this.untrack(removal.key);
     if (removal.createInDoubt) {
       // A key may still appear under the lease, so no new lock may keep that lease alive.

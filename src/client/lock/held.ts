@@ -182,6 +182,12 @@ export class Held implements AsyncDisposable {
     };
   }
 
+  /** @internal Like `guard`, but does not throw once the lock has ended. */
+  get uncheckedGuard(): Guard {
+    const { key, token, handle } = this.acquired;
+    return { compare: heldCompares(key, token, handle.session.id) };
+  }
+
   /**
    * Releases the lock by deleting its key; a newer holder's key is never affected. Rejects with `lease_lost` or
    * `not_held` if the lock was already lost, and with `closed` after `client.close()`, which leaves it to expire. If
@@ -192,6 +198,14 @@ export class Held implements AsyncDisposable {
     if (this.#state.type !== 'releaseFailed') return this.#releaseOnce(settings);
     this.#release = this.#retryRelease(settings);
     return this.#release;
+  }
+
+  /**
+   * @internal Like `release`, for a holder whose last write deletes the key too. `deleteKey` sends that write once the
+   * lock has ended, and resolves to whether the key was deleted. If not, or if the lock was lost, the usual request is.
+   */
+  releaseBy(deleteKey: () => Promise<boolean>): Promise<void> {
+    return this.#releaseOnce({}, deleteKey);
   }
 
   /** Like `release`, but never rejects, so that it cannot mask an error from the enclosing block. */
@@ -296,7 +310,7 @@ export class Held implements AsyncDisposable {
   // Deleting the key.
 
   /** Only the first call has an effect. Later ones return the same result. */
-  #releaseOnce(settings: CallSettings = {}): Promise<void> {
+  #releaseOnce(settings: CallSettings = {}, deleteKey?: () => Promise<boolean>): Promise<void> {
     // If `maxHold` has just passed, this check itself begins the release (`exceedMaxHold`).
     this.checkForLoss();
     if (this.#release !== undefined) return this.#release;
@@ -304,15 +318,16 @@ export class Held implements AsyncDisposable {
     // `#releaseHeld` aborts the signal at once, and a listener may call `release`. So the result is stored first.
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#release = promise;
-    resolve(this.#state.type === 'lost' ? this.#releaseLost(this.#state) : this.#releaseHeld(settings));
+    resolve(this.#state.type === 'lost' ? this.#releaseLost(this.#state) : this.#releaseHeld(settings, deleteKey));
     return promise;
   }
 
-  async #releaseHeld(settings: CallSettings): Promise<void> {
+  async #releaseHeld(settings: CallSettings, deleteKey?: () => Promise<boolean>): Promise<void> {
     const { context, cleanup } = this.parts;
+    this.#end(releasedState);
+    if (deleteKey !== undefined && (await deleteKey())) return await cleanup.finish(this.#removal(), settings);
     const start = readClocks(context.clock);
     const { remaining } = this.acquired.handle.session.lease;
-    this.#end(releasedState);
     const keyExisted = await cleanup.remove(this.#removal(), settings).catch((error) => this.#failRelease(error));
     // A missing key means that another client deleted it, unless the release took so long that the lease may have
     // expired meanwhile. The work had finished by then, so that is no error.

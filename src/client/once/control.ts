@@ -1,6 +1,6 @@
 /**
  * Implements `client.job`, with which an operator sees and controls a job from any process. It runs nothing itself, and
- * only writes to the job's schedule key (../listing/jobs.ts describes the keys). Every start of a run requires that key
+ * acts through the job's schedule key (../listing/jobs.ts describes the keys). Every start of a run requires that key
  * to be unchanged since it was read, so no run overlooks such a write.
  *
  * A *pause* is an interval in which no scheduled time runs. It stays in the key after its end, until the schedule has
@@ -12,17 +12,22 @@
 import type { JobAct } from '../../proto/administrative.ts';
 import { checkMethods } from '../arguments/check.ts';
 import type { ClientContext } from '../context.ts';
-import { invalidArgument } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import { labelLengthMax } from '../listing/identity.ts';
-import { activePause, type JobStatus } from '../listing/job-status.ts';
-import type { JobRun, Pause, ScheduleValue } from '../listing/jobs.ts';
+import { activePause } from '../listing/job-status.ts';
+import { noSchedule, type Pause, type ScheduleValue } from '../listing/jobs.ts';
+import type { TimeOrLength } from '../times.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { ControlledJob, exists, iso, operatorMetadata, type Read } from './controlled-job.ts';
+import { type JobDetails, summarize } from './details.ts';
 import { withPosition } from './due.ts';
-import { lastAttempt, runsOf, stateOf, storedCron } from './history.ts';
+import { archivedRepeats, type FailureLimits, listFailures } from './failures.ts';
+import { lastAttempt, stateOf, storedCron } from './history.ts';
+import { combine } from './job-keys.ts';
 import { type RequestedRun, requestRun } from './requested-run.ts';
 import { chooseTimeMs, forceAdvice } from './requested-time.ts';
+import { decideStart } from './start-rule.ts';
 
 /** Options of a job's `pause`. */
 export interface PauseOptions extends CallSettings {
@@ -34,7 +39,7 @@ export interface PauseOptions extends CallSettings {
 
 /** Options of a job's `run`. */
 export interface RunOptions {
-  /** A past time of the job's expression, such as `'2027-01-07T02:30:00Z'`; by default the latest. */
+  /** A past time of the job's expression, with its offset, such as `'2027-01-07 03:30+01'`; by default the latest. */
   readonly at?: string | Date | undefined;
   /** Runs it even if it has succeeded or may have, or is no time of the expression. */
   readonly force?: boolean | undefined;
@@ -42,33 +47,9 @@ export interface RunOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The result of a job's `show`. Times are written like `2027-01-05T01:30:00.000Z`. */
-export interface JobDetails {
-  readonly status: JobStatus;
-  /** The occurrence that has failed, if any. It is also set while another status hides `failed`. */
-  readonly failed: string | undefined;
-  /** The expression and its zone, unless the job has none. */
-  readonly cron: string | undefined;
-  readonly timeZone: string | undefined;
-  /** The time at which the cluster expects a run. Undefined without an expression, or during a pause without an end. */
-  readonly next: string | undefined;
-  /** Set while the job is paused. `by` is the process that paused it. */
-  readonly pause:
-    | {
-        readonly from: string;
-        readonly until: string | undefined;
-        readonly by: string;
-        readonly why: string | undefined;
-      }
-    | undefined;
-  /** The latest consecutive times that were given up. With `isUnknown`, they may have run before a recovery. */
-  readonly missed: { readonly from: string; readonly to: string; readonly isUnknown: boolean } | undefined;
-  /** The last five, latest first. */
-  readonly runs: readonly JobRun[];
-}
-
 /** Ended pauses add up while no instance runs that would remove them. Only this many of the latest are kept. */
 const pausesMax = 20;
+const shownFailuresMax = 100;
 /** About 300 years. */
 const pauseMsMax = 1e13;
 
@@ -87,19 +68,23 @@ export class JobControl {
   async show(settings: CallSettings = {}): Promise<JobDetails | undefined> {
     const state = await this.#job.read(settings);
     if (!exists(state)) return undefined;
-    const { scheduled, nowMs } = state;
-    const pause = activePause(state.pauses, nowMs);
-    const missed = scheduled?.missed;
-    const until = pause?.untilMs === undefined ? undefined : iso(pause.untilMs);
-    return {
-      ...this.#job.statusOf(state),
-      cron: scheduled?.cron,
-      timeZone: scheduled?.timeZone,
-      next: scheduled === undefined || (pause !== undefined && until === undefined) ? undefined : iso(scheduled.nextMs),
-      pause: pause && { from: iso(pause.fromMs), until, by: pause.by, why: pause.why },
-      missed: missed && { from: iso(missed.fromMs), to: iso(missed.toMs), isUnknown: missed.isUnknown === true },
-      runs: runsOf(state.record),
-    };
+    const failures = await this.#listFailures(state, { countMax: shownFailuresMax }, settings);
+    return { ...summarize(this.#job.infoOf(state), state.nowMs), failures };
+  }
+
+  /**
+   * @internal For `leasectl job run --failed`. Returns all failed times from `since` on, latest first. If the record
+   * does not reach back that far, `forgotten` is the last time whose result it lacks.
+   */
+  async failuresSince(
+    since: TimeOrLength,
+    settings: CallSettings,
+  ): Promise<{ readonly failures: readonly string[]; readonly forgotten: string | undefined }> {
+    const state = await this.#job.read(settings);
+    const sinceMs = since.kind === 'time' ? since.timeMs : state.nowMs - since.lengthMs;
+    const forgottenMs = state.record?.past?.forgottenMs;
+    const forgotten = forgottenMs !== undefined && forgottenMs >= sinceMs ? iso(forgottenMs) : undefined;
+    return { failures: await this.#listFailures(state, { sinceMs }, settings), forgotten };
   }
 
   /**
@@ -147,24 +132,60 @@ export class JobControl {
     const occurrence = iso(chooseTimeMs(this.#job.subject, existing, options));
     // The result of an old time may be in the job's archive, which only a read for that occurrence includes.
     const state = await this.#job.read({ signal }, occurrence);
-    const outcome = stateOf({ name: occurrence }, state);
-    if (!force && (outcome === 'succeeded' || outcome === 'unknown')) {
-      const fact = outcome === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
-      const { failed } = this.#job.statusOf(state);
-      const other = failed === undefined || failed === occurrence ? '' : ` (the time that has failed is ${failed})`;
-      throw invalidArgument(`${this.#job.subject} ${fact} for ${occurrence}${other}; ${forceAdvice}`);
-    }
-    // Two operators, or one who repeats the command, wait for the same attempt.
-    const attempt = lastAttempt({ name: occurrence }, state) + (outcome === 'running' ? 0 : 1);
-    return await requestRun(this.#job, { occurrence, attempt, hadSucceeded: outcome === 'succeeded' }, signal);
+    const attempt = this.#chooseAttempt(state, occurrence, force);
+    const hadSucceeded = stateOf({ name: occurrence }, state) === 'succeeded';
+    return await requestRun(this.#job, { occurrence, attempt, hadSucceeded }, signal);
   }
 
   /**
-   * Removes the job's schedule and pause, so that the cluster no longer expects it, and resolves to whether it had any.
-   * Its runs are kept. Close the schedule on every instance: one that still has it stores it again.
+   * Removes the job from the list, with its schedule and pause, and resolves to whether it was there. The record of its
+   * runs is kept, so that none is repeated if the job returns. First close the schedule on every instance: one that
+   * still has it stores it again at once.
    */
   async unschedule(settings: CallSettings = {}): Promise<boolean> {
-    return await this.#job.store.deleteSchedule(settings, operatorMetadata('unschedule'));
+    const { store } = this.#job;
+    for (let polls = 0; ; polls++) {
+      const state = await this.#job.read(settings);
+      const { record, scheduleRevision, modRevision } = state;
+      const isGone = scheduleRevision === 0n && (record === undefined || this.#job.infoOf(state).isRemoved);
+      // After the first poll, a write of this call may have been applied although it seemed to fail.
+      if (isGone) return polls > 0;
+      // A run in progress could not record its result if the record changed.
+      const marksRecord = record !== undefined && record.lastRun.result !== 'running';
+      const mark = marksRecord ? [store.keys.recordChange({ ...record, isRemoved: true }, modRevision)] : [];
+      const change = combine(store.keys.scheduleChange(noSchedule, state), ...mark);
+      const result = await store.write(change, 'schedule', settings, { metadata: operatorMetadata('unschedule') });
+      if ('revision' in result) return true;
+      await this.#job.sleepUnlessAborted(polls, settings.signal);
+    }
+  }
+
+  /** Asks the start rule whether an instance would make the run. A refusal has the rule's reason as its `cause`. */
+  #chooseAttempt(state: Read, name: string, force: boolean): number {
+    const [{ subject }, { nowMs }, occurrence] = [this.#job, state, { name }];
+    const requester = { type: 'operator', force } as const;
+    const request = { subject, requester, occurrence, timing: { type: 'named' }, nowMs, isOwnStart: false } as const;
+    const decision = decideStart(state, request);
+    if (decision.type === 'start') return decision.attempt;
+    const { reason, mayStartLater } = decision;
+    // Two operators, or one who repeats the command, wait for the same attempt.
+    if (mayStartLater) return lastAttempt(occurrence, state) + (reason === 'running' ? 0 : 1);
+    const fact = reason === 'succeeded' ? 'has already succeeded' : 'may have run, but its record no longer tells,';
+    const { failed } = summarize(this.#job.infoOf(state), nowMs);
+    const other = failed === undefined || failed === name ? '' : ` (the time that has failed is ${failed})`;
+    throw new LeaseError('invalid_argument', `${subject} ${fact} for ${name}${other}; ${forceAdvice}`, {
+      cause: reason,
+    });
+  }
+
+  async #listFailures({ record }: Read, limits: FailureLimits, settings: CallSettings): Promise<readonly string[]> {
+    if (record === undefined) return [];
+    const names = archivedRepeats(record);
+    return listFailures(
+      record,
+      names === undefined ? [] : await this.#job.store.readArchive(...names, settings),
+      limits,
+    );
   }
 
   /** Resolves to false if `change` returns undefined. */

@@ -5,12 +5,13 @@ import { pollDelayMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import type { ClientContext } from '../context.ts';
 import { LeaseError } from '../errors.ts';
-import { type JobStatus, jobStatus, toJobInfo } from '../listing/job-status.ts';
+import { type JobInfo, toJobInfo } from '../listing/job-status.ts';
 import { clusterTimeMs } from '../listing/jobs.ts';
 import { retryOutages } from '../retry-outages.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import type { JobState } from './job-keys.ts';
 import { occurrenceAt } from './occurrences.ts';
-import { type JobState, RecordStore } from './record.ts';
+import { RecordStore } from './record.ts';
 
 /** The job's keys, and the cluster's time. */
 export interface Read extends JobState {
@@ -46,10 +47,8 @@ export class ControlledJob {
     throw new LeaseError('key_not_found', `${this.subject} has neither a schedule nor a run; see "leasectl jobs"`);
   }
 
-  statusOf(state: Read): { readonly status: JobStatus; readonly failed: string | undefined } {
-    const info = toJobInfo({ namespace: '', name: this.#name }, state.record, state);
-    const status = jobStatus(info, state.nowMs);
-    return { status, failed: status === 'ok' ? undefined : info.failed };
+  infoOf(state: Read): JobInfo {
+    return toJobInfo({ namespace: '', name: this.#name }, state.record, state);
   }
 
   /** Repeats `action` through outages. Once `signal` has aborted, it is still called, but not repeated. */

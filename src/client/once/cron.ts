@@ -16,11 +16,11 @@ const firstMs = 0;
 /** No change of the clocks is larger, and no two are closer. */
 const dayMs = 86_400_000;
 
-type Pattern = readonly [local: LocalCron, matchesEveryHour: boolean];
-
-/** A parsed expression takes 3 kB, so schedules with the same expression share it. */
-const patterns = new Map<string, Pattern>();
-const patternsMax = 256;
+/** A parsed expression takes 3 kB, and its times are slow to find, so schedules with the same one share it. */
+const shared = new Map<string, Cron>();
+const sharedMax = 1_024;
+/** A schedule asks again and again for the times around the present. */
+const knownMax = 4;
 
 /** Reads what a user gives. Calls `reject` with the mistake if it is invalid, or may mean other times to its author. */
 export function parseCron(expression: string, timeZone: string, reject: (mistake: string) => never): Cron {
@@ -33,7 +33,7 @@ export function parseCron(expression: string, timeZone: string, reject: (mistake
       `the time zone ${quoted} is an abbreviation, which places share; give a name such as ${placeOf(timeZone)} or UTC`,
     );
   }
-  return new Cron(expression, timeZone, reject);
+  return Cron.of(expression, timeZone, reject);
 }
 
 export class Cron {
@@ -43,19 +43,27 @@ export class Cron {
   readonly #local: LocalCron;
   /** Such an expression describes an interval, which a change of the clocks must not interrupt. */
   readonly #matchesEveryHour: boolean;
+  /** The latest results of `next`, which is `nextMs` for every time from `fromMs` and before `nextMs`. */
+  #known: readonly { readonly fromMs: number; readonly nextMs: number }[] = [];
+
+  /** Like the constructor, but may return an object that others use too. */
+  static of(expression: string, timeZone: string, reject: (mistake: string) => never): Cron {
+    if (shared.size >= sharedMax) shared.clear();
+    return shared.getOrInsertComputed(`${timeZone}\n${expression}`, () => new Cron(expression, timeZone, reject));
+  }
 
   /** Also reads a stored expression that `parseCron` refuses. Calls `reject` with the mistake if one is invalid. */
   constructor(expression: string, timeZone: string, reject: (mistake: string) => never) {
     this.expression = withSingleSpaces(expression);
     try {
-      this.zone = new TimeZone(timeZone);
+      this.zone = TimeZone.of(timeZone);
     } catch {
       reject(`the time zone ${JSON.stringify(timeZone)} is unknown; give a name such as Europe/Berlin or UTC`);
     }
     const quoted = JSON.stringify(expression);
     try {
-      if (patterns.size >= patternsMax) patterns.clear();
-      [this.#local, this.#matchesEveryHour] = patterns.getOrInsertComputed(this.expression, parsePattern);
+      this.#matchesEveryHour = new CronPattern(this.expression, undefined, { mode }).hour.every(Boolean);
+      this.#local = new LocalCron(this.expression, { mode, utcOffset: 0 });
     } catch (error) {
       const cause = (error as Error).message.replace(/^CronPattern: |\.$/g, '');
       // croner's message for a wrong number of fields offers a seventh.
@@ -74,6 +82,15 @@ export class Cron {
    * and one that they repeat for its first pass. An expression that matches every hour follows the clocks instead.
    */
   next(afterMs: number): number {
+    const known = this.#known.find(({ fromMs, nextMs }) => fromMs <= afterMs && afterMs < nextMs);
+    if (known !== undefined) return known.nextMs;
+    const nextMs = this.#findNext(afterMs);
+    const others = this.#known.filter((each) => each.nextMs !== nextMs);
+    this.#known = [{ fromMs: afterMs, nextMs }, ...others].slice(0, knownMax);
+    return nextMs;
+  }
+
+  #findNext(afterMs: number): number {
     // Each pass searches from `fromMs`, inclusive, to the next change of the clocks, but for at most a day.
     for (let fromMs = (Math.floor(afterMs / stepMs) + 1) * stepMs; ;) {
       const offsetMs = this.zone.offsetMs(fromMs);
@@ -121,11 +138,6 @@ export class Cron {
     if (found !== null) return found.getTime();
     throw invalidArgument(`the cron expression "${this.expression}" has no further time; check the clocks`);
   }
-}
-
-function parsePattern(expression: string): Pattern {
-  const matchesEveryHour = new CronPattern(expression, undefined, { mode }).hour.every(Boolean);
-  return [new LocalCron(expression, { mode, utcOffset: 0 }), matchesEveryHour];
 }
 
 function withSingleSpaces(expression: string): string {

@@ -3,12 +3,15 @@
  * missed. Times start in increasing order, whatever expression they belong to, so none is repeated.
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
+
+import { invalidArgument } from '../errors.ts';
 import type { CronProgress, MissedTimes, ScheduleValue } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
 import { storedCron } from './history.ts';
-import { earlyMsOf, toleranceMs } from './occurrences.ts';
+import type { JobState } from './job-keys.ts';
+import { earlyMsOf, occurrenceAt, toleranceMs } from './occurrences.ts';
 import { skipPauses } from './pauses.ts';
-import { clockPrecisionMs, type JobState } from './record.ts';
+import { clockPrecisionMs } from './record.ts';
 
 /** A run that is at most this late has not been missed, unless the next one is due. */
 const punctualMsMax = 60_000;
@@ -53,8 +56,8 @@ export function resumeAfterMs(cron: Cron, state: JobState, { nowMs, sinceMs, see
 
 /**
  * The stored expression, if it is not `cron` and one of its times is still to run after a deploy at `deployedMs`. That
- * is any past time. It is also the next one if the deploy has just passed the new time that would take its place: a
- * move from 03:00 to 02:30 at 02:45 would otherwise lose a night.
+ * is any past time. It is also the next one if the deploy has passed the new time that would take its place: a move
+ * from 03:00 to 02:30 at 02:45 would otherwise lose a night, and one from the 15th to the 1st on the 2nd a month.
  */
 export function owingCron(cron: Cron, state: JobState, deployedMs: number, nowMs: number): Cron | undefined {
   if (state.scheduled === undefined || hasExpression(state.scheduled, cron)) return undefined;
@@ -62,16 +65,40 @@ export function owingCron(cron: Cron, state: JobState, deployedMs: number, nowMs
   const afterMs = resumeAfterMs(stored, state, { nowMs, sinceMs: deployedMs });
   const owedMs = stored.next(afterMs);
   if (owedMs <= deployedMs) return stored;
-  const distanceMs = owedMs - cron.latest(deployedMs);
-  const isNearest = distanceMs < cron.next(deployedMs) - owedMs && distanceMs < (owedMs - afterMs) / 2;
-  return isNearest ? stored : undefined;
+  const [passedMs, nextMs] = [cron.latest(deployedMs), cron.next(deployedMs)];
+  const distanceMs = owedMs - passedMs;
+  if (distanceMs < nextMs - owedMs && distanceMs < (owedMs - afterMs) / 2) return stored;
+  // The passed time may be far from the owed one, and still be the last of the new expression in the same day or month.
+  const periodsAt = ({ zone }: Cron, atMs: number): readonly number[] => calendarPeriods(atMs + zone.offsetMs(atMs));
+  const [owed, started] = [periodsAt(stored, owedMs), periodsAt(stored, state.record?.period?.startMs ?? 0)];
+  const [passed, next] = [periodsAt(cron, passedMs), periodsAt(cron, nextMs)];
+  const losesPeriod = owed.some(
+    (period, unit) => passed[unit] === period && next[unit] !== period && started[unit] !== period,
+  );
+  return losesPeriod ? stored : undefined;
+}
+
+/** Numbers the minute, hour, day, week, month and year of a local time. A week may begin on Sunday or on Monday. */
+function calendarPeriods(localMs: number): readonly number[] {
+  const [date, day] = [new Date(localMs), Math.floor(localMs / 86_400_000)];
+  const year = date.getUTCFullYear();
+  // 1 January 1970 was a Thursday.
+  const weeks = [4, 3].map((daysBefore) => Math.floor((day + daysBefore) / 7));
+  return [
+    Math.floor(localMs / 60_000),
+    Math.floor(localMs / 3_600_000),
+    day,
+    ...weeks,
+    year * 12 + date.getUTCMonth(),
+    year,
+  ];
 }
 
 /** The first time after `afterMs` that has not been missed at `nowMs`. It may lie in the future. */
 export function firstUnmissedMs(cron: Cron, afterMs: number, nowMs: number, catchUpMs: number | undefined): number {
   const firstMs = cron.next(afterMs);
   if (firstMs > nowMs) return firstMs;
-  const latestMs = cron.latest(nowMs);
+  const latestMs = cron.next(firstMs) > nowMs ? firstMs : cron.latest(nowMs);
   if (catchUpMs === undefined) return latestMs;
   const oldestMs = cron.next(Math.max(afterMs, nowMs - catchUpMs));
   return nowMs - latestMs <= punctualMsMax ? Math.min(latestMs, oldestMs) : oldestMs;
@@ -103,6 +130,33 @@ export function withPosition(
   const changedMs = scheduled && (hasExpression(scheduled, cron) ? scheduled.changedMs : afterMs);
   const rest = { catchUpMs, missed, attempts: scheduled?.attempts, changedMs };
   return { scheduled: { cron: cron.expression, timeZone: cron.timeZone, ...position, ...rest }, pauses, request };
+}
+
+/**
+ * The schedule's value once a call of `once` has started or given up `timeMs`. It tells operators when the job is due
+ * next, and which times have passed without a run.
+ */
+export function advancedByCall(
+  subject: string,
+  state: JobState,
+  cron: Cron,
+  timeMs: number,
+  outcome: 'started' | 'givenUp',
+): ScheduleValue {
+  const { scheduled, pauses } = state;
+  if (scheduled === undefined || !hasExpression(scheduled, cron)) return withPosition(state, cron, timeMs, {});
+  if (timeMs <= scheduled.afterMs) return state;
+  const { catchUpMs } = scheduled;
+  const afterMs = skipPauses(cron, scheduled.afterMs + cron.lagMs(scheduled), pauses, timeMs);
+  // A `client.schedule` with `catchUp` may still have earlier times to run. Advancing the schedule past them would
+  // lose them, so the call is rejected.
+  const owedMs = firstUnmissedMs(cron, afterMs, timeMs, catchUpMs);
+  if (owedMs < timeMs) {
+    const remedy = 'start an instance with the schedule first, or give up its times with "leasectl unschedule"';
+    throw invalidArgument(`${subject} is still to make up ${occurrenceAt(owedMs).name}; ${remedy}`);
+  }
+  const missed = missedBetween(cron, afterMs, outcome === 'givenUp' ? timeMs + 1 : timeMs, state);
+  return withPosition(state, cron, timeMs, { catchUpMs, missed });
 }
 
 export function withAttempts(value: ScheduleValue, attempts: number): ScheduleValue {

@@ -13,9 +13,9 @@ import type { PeriodRecord } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
 import { getHeader } from '../wire/codec.ts';
+import type { JobState } from './job-keys.ts';
 import { callerTimeMs, type JobTime, type TimedCall } from './job-time.ts';
 import { tolerance } from './occurrences.ts';
-import type { JobState } from './record.ts';
 
 /** The lease lasts this many periods, within these bounds. */
 const leasePeriods = 100;
@@ -46,7 +46,6 @@ export async function measureByLease(call: EtcdCall, state: JobState, settings: 
     correctionMs = periods * everyMs;
   }
   return {
-    everyMs,
     calledMs: call.called.wallMs + correctionMs,
     clusterOffsetMs: 0,
     async stamp(host, grantSettings) {

@@ -1,36 +1,35 @@
 /** A call of `once` with `every`. Its occurrence is the period in which it was made, by the time of job-time.ts. */
-import type { JobRecord } from '../listing/jobs.ts';
-import type { Call, CallKind, CallState } from './call-kind.ts';
+import type { Call, CallKind, CallRead } from './call-kind.ts';
 import { measureByLease } from './etcd-time.ts';
-import { agreementMsOfPeriod, type JobTime, measureByClocks, type TimedCall } from './job-time.ts';
+import type { JobState } from './job-keys.ts';
+import { agreementMsOfPeriod, measureByClocks, type TimedCall } from './job-time.ts';
 import { periodOf } from './occurrences.ts';
-import { pauseInForce } from './pauses.ts';
-import type { JobState } from './record.ts';
-import type { StartRequest } from './start.ts';
 
 export class EveryCall implements CallKind {
   readonly defaultTimeoutMs: number;
   readonly #call: Call & TimedCall;
-  /** The job's time at the call, and the read from which it was measured. */
-  #measured: { readonly time: JobTime; readonly state: CallState } | undefined;
+  /** The read from which the job's time was measured. */
+  #measured: CallRead | undefined;
 
   constructor(call: Call, everyMs: number) {
     this.#call = { ...call, everyMs };
     this.defaultTimeoutMs = everyMs;
   }
 
-  async read(): Promise<CallState> {
+  async read(): Promise<CallRead> {
     const call = this.#call;
     const { store, settings, everyMs } = call;
-    const last = this.#measured?.state;
+    const last = this.#measured;
     let state = await store.read(settings());
     // The members' clocks in a slow response say too little about the time of the call.
     const isSlow = hasClocks(state) && state.readMs > agreementMsOfPeriod(everyMs);
     if (last === undefined && isSlow) state = await store.read(settings());
-    if (last !== undefined && !this.#mustMeasureAgain(last, state)) return { ...state, occurrence: last.occurrence };
-    const time = hasClocks(state) ? measureByClocks(call, state) : await measureByLease(call, state, settings());
-    this.#measured = { time, state: { ...state, occurrence: periodOf(time.calledMs, everyMs, state.record?.period) } };
-    return this.#measured.state;
+    if (last !== undefined && !this.#mustMeasureAgain(last.state, state)) return { ...last, state };
+    const jobTime = hasClocks(state) ? measureByClocks(call, state) : await measureByLease(call, state, settings());
+    const { calledMs, clusterOffsetMs: offsetMs } = jobTime;
+    const occurrence = periodOf(calledMs, everyMs, state.record?.period);
+    this.#measured = { state, occurrence, timing: { type: 'every', everyMs, calledMs }, offsetMs, jobTime };
+    return this.#measured;
   }
 
   /**
@@ -39,24 +38,6 @@ export class EveryCall implements CallKind {
    */
   #mustMeasureAgain(last: JobState, state: JobState): boolean {
     return !hasClocks(last) && state.modRevision !== last.modRevision && !this.#call.starter.isOwnStart(state);
-  }
-
-  isPaused(state: CallState): boolean {
-    return pauseInForce(state, this.#call.parts.context.clock) !== undefined;
-  }
-
-  startRequest(state: CallState): StartRequest {
-    const jobTime = this.#measured?.time as JobTime;
-    return {
-      state,
-      occurrence: state.occurrence,
-      offsetMs: jobTime.clusterOffsetMs,
-      timing: { type: 'every', jobTime },
-    };
-  }
-
-  revokeOldLeases({ period }: JobRecord): Promise<void> | undefined {
-    return this.#measured?.time.revokeLeases?.((lease) => lease !== period?.lease);
   }
 }
 

@@ -15,8 +15,8 @@ import {
   type Timetable,
 } from '../listing/jobs.ts';
 import { Cron } from './cron.ts';
+import type { JobState } from './job-keys.ts';
 import { identityOf, type Occurrence } from './occurrences.ts';
-import type { JobState } from './record.ts';
 
 /**
  * - `superseded`: a later period has been started, and this one is not known to have succeeded.
@@ -25,7 +25,7 @@ import type { JobState } from './record.ts';
 export type OccurrenceState = 'new' | 'running' | 'succeeded' | 'failed' | 'superseded' | 'unknown';
 
 /** The number of named occurrences, and of spans, that a record keeps. */
-const namedMax = 100;
+export const namedMax = 100;
 const spansMax = 50;
 
 /** A name of the job's latest time stands for that period. Any other is recorded by its name, and has no order. */
@@ -35,13 +35,20 @@ export function occurrenceNamed(name: string, { record }: JobState): Occurrence 
 }
 
 /** Combines all that the job's keys say about it. A success is final, even if an operator has forced a further run. */
-export function findStarted({ name }: Occurrence, { record, archived }: JobState): StartedOccurrence | undefined {
-  const [identity, timeMs] = [identityOf(name), parseTimeMs(name)];
+export function findStarted(
+  { name, startMs }: Occurrence,
+  { record, archived }: JobState,
+): StartedOccurrence | undefined {
+  const [identity, timeMs] = [identityOf(name), startMs ?? parseTimeMs(name)];
   const { period, past, named = [] } = record ?? {};
-  const runs = runsOf(record).map((run) => ({ ...run, succeeded: run.result === 'succeeded' }));
+  const isSame = ({ occurrence }: NamedOccurrence): boolean => identityOf(occurrence) === identity;
+  const runs = runsOf(record).map(({ occurrence, attempt, result }) => ({
+    occurrence,
+    attempt,
+    succeeded: result === 'succeeded',
+  }));
   const found: StartedOccurrence[] = [
-    ...archived,
-    ...[...named, ...runs].filter(({ occurrence }) => identityOf(occurrence) === identity),
+    ...[...archived, ...named, ...runs].filter(isSame),
     ...(period !== undefined && period.startMs === timeMs ? [period] : []),
     ...(past?.spans.filter((span) => timeMs !== undefined && isInSpan(timeMs, span)) ?? []),
   ];
@@ -76,8 +83,8 @@ export function stateOf(occurrence: Occurrence, state: JobState): OccurrenceStat
 }
 
 /** Whether a run of this time would be missing from the record. A job that only has names keeps all of them. */
-function isForgotten({ name }: Occurrence, { record, scheduled, recoveredMs }: JobState): boolean {
-  const timeMs = parseTimeMs(name);
+function isForgotten({ name, startMs }: Occurrence, { record, scheduled, recoveredMs }: JobState): boolean {
+  const timeMs = startMs ?? parseTimeMs(name);
   if (timeMs === undefined || (record?.period === undefined && scheduled === undefined)) return false;
   return timeMs <= Math.max(recoveredMs, pastOf(record).forgottenMs ?? Number.NEGATIVE_INFINITY);
 }
@@ -87,7 +94,7 @@ function pastOf(record: JobRecord | undefined): PastTimes {
   return record?.past ?? { spans: [], forgottenMs: record?.period && record.period.startMs - 1 };
 }
 
-function isInSpan(timeMs: number, span: PastTimes['spans'][number]): boolean {
+export function isInSpan(timeMs: number, span: PastTimes['spans'][number]): boolean {
   if (timeMs === span.fromMs || timeMs === span.toMs) return true;
   if (timeMs < span.fromMs || timeMs > span.toMs) return false;
   return nextMs('everyMs' in span ? span.everyMs : storedCron(span), timeMs - 1) === timeMs;
@@ -100,7 +107,7 @@ function nextMs(times: Cron | number, afterMs: number): number {
 
 /** Throws `invalid_argument`. */
 export function storedCron({ cron, timeZone }: Extract<Timetable, { readonly cron: string }>): Cron {
-  return new Cron(cron, timeZone, (mistake) => {
+  return Cron.of(cron, timeZone, (mistake) => {
     throw invalidArgument(`the job's stored schedule is invalid: ${mistake}; run "leasectl unschedule"`);
   });
 }

@@ -8,10 +8,12 @@
 import type { Instant } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import type { LeaseParts } from '../lease/lease.ts';
-import { clusterTimeMs, type PeriodRecord } from '../listing/jobs.ts';
+import { clusterTimeMs } from '../listing/jobs.ts';
 import type { CallSettings } from '../transport/calls.ts';
+import type { JobState } from './job-keys.ts';
+import type { Stamp } from './next-record.ts';
 import { toleranceMs } from './occurrences.ts';
-import { clockPrecisionMs, type JobState, type RecordStore } from './record.ts';
+import { clockPrecisionMs, type RecordStore } from './record.ts';
 
 export interface TimedCall {
   readonly parts: LeaseParts;
@@ -23,13 +25,12 @@ export interface TimedCall {
 
 /** The job's time for one call. */
 export interface JobTime {
-  readonly everyMs: number;
   /** The job's time when the call was made. */
   readonly calledMs: number;
   /** How far the cluster's time is ahead of a caller's clock that is clearly wrong; otherwise 0. */
   readonly clusterOffsetMs: number;
   /** Returns the time fields of a new period's record. On etcd, it also grants the lease that they name. */
-  stamp(host: string, settings: CallSettings): Promise<Pick<PeriodRecord, 'timeMs' | 'lease' | 'clockHost'>>;
+  stamp(host: string, settings: CallSettings): Promise<Stamp>;
   /** On etcd, revokes the client's leases for this job that `isUnused` selects. Never rejects: they also expire. */
   revokeLeases?(isUnused: (lease: string) => boolean): Promise<void>;
 }
@@ -50,7 +51,6 @@ export function measureByClocks(call: TimedCall, { clocksMs, record }: JobState)
   // The caller's scheduler, such as a timer, fires by the caller's clock. So a small difference is not corrected.
   const correctionMs = Math.abs(clusterMs - ownMs) <= agreementMs ? 0 : Math.floor(clusterMs - ownMs);
   return {
-    everyMs,
     calledMs: call.called.wallMs + correctionMs,
     clusterOffsetMs: correctionMs,
     stamp: async (host) => ({ timeMs: callerTimeMs(call) + correctionMs, lease: '0', clockHost: host }),

@@ -14,70 +14,71 @@
  *
  * When `named` is full, its oldest name moves to a key of its own, in the job's *archive*.
  */
-import { earlierRunsMax, type JobRecord, type JobRun, type NamedOccurrence } from '../listing/jobs.ts';
-import type { CallSettings } from '../transport/calls.ts';
+import {
+  earlierRunsMax,
+  type JobRecord,
+  type JobRun,
+  type NamedOccurrence,
+  type PeriodRecord,
+} from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
 import { findStarted, runsOf, withLatestPeriod, withNamed } from './history.ts';
-import type { JobTime } from './job-time.ts';
+import type { JobState } from './job-keys.ts';
 import { type Occurrence, periodHistory } from './occurrences.ts';
-import type { JobState } from './record.ts';
 
-/** Which of the options `every`, `cron` and `occurrence` the caller has given. */
+/** Which of the options `every`, `cron` and `occurrence` the caller has given. `calledMs` is by the job's time. */
 export type Timing =
-  | { readonly type: 'every'; readonly jobTime: JobTime }
+  | { readonly type: 'every'; readonly everyMs: number; readonly calledMs: number }
   | { readonly type: 'cron'; readonly cron: Cron }
   | { readonly type: 'named' };
 
-export interface Start {
+/** The job's time at a start (job-time.ts). */
+export type Stamp = Pick<PeriodRecord, 'timeMs' | 'lease' | 'clockHost'>;
+
+interface NewRun {
   /** The job's keys before the start. */
   readonly state: JobState;
   readonly occurrence: Occurrence;
   readonly timing: Timing;
   readonly run: JobRun;
+  /** By default, the time at which the run starts. */
+  readonly stamp: Stamp | undefined;
   /** The record's last run is a start whose job never ran, so it is not kept among the earlier runs. */
   readonly replacesLastRun: boolean;
 }
 
 /** Returns the record with the new run, and any named occurrence that no longer fits and must move to the archive. */
-export async function nextRecord(
-  start: Start,
-  settings: CallSettings,
-): Promise<{ readonly record: JobRecord; readonly evicted?: NamedOccurrence | undefined }> {
+export function nextRecord(start: NewRun): {
+  readonly record: JobRecord;
+  readonly evicted?: NamedOccurrence | undefined;
+} {
   const { state, occurrence, run, replacesLastRun } = start;
   const { period, past, named = [] } = state.record ?? {};
   const earlier = runsOf(state.record).slice(replacesLastRun ? 1 : 0);
   const record = { lastRun: run, earlier: earlier.slice(0, earlierRunsMax), period, past, named };
-  if (occurrence.startMs !== undefined) {
-    return { record: { ...record, ...(await nextPeriod(start, occurrence.startMs, settings)) } };
-  }
+  if (occurrence.startMs !== undefined) return { record: { ...record, ...nextPeriod(start, occurrence.startMs) } };
   // An operator can force another run of an occurrence that has succeeded. That success must stay in the record.
   const hasSucceeded = findStarted(occurrence, state)?.succeeded === true;
   const names = withNamed(named, run, hasSucceeded);
   return { record: { ...record, named: names.named }, evicted: names.evicted };
 }
 
-async function nextPeriod(
-  { state: { record }, timing, run }: Start,
-  startMs: number,
-  settings: CallSettings,
-): Promise<Pick<JobRecord, 'period' | 'past'>> {
+function nextPeriod(start: NewRun, startMs: number): Pick<JobRecord, 'period' | 'past'> {
+  const { state, timing, run, stamp = { timeMs: run.startedAt, lease: '0', clockHost: run.host } } = start;
+  const { record } = state;
   const last = record?.period;
   const isNewPeriod = startMs !== last?.startMs;
-  const started = { startMs, attempt: run.attempt, succeeded: false };
+  const started = { startMs, attempt: run.attempt, succeeded: false, ...stamp };
   if (timing.type === 'every') {
-    // Later calls must find the job's time even if their clock is wrong, so every attempt records it. On etcd, which
-    // reports no clocks, `stamp` also grants a lease whose remaining TTL shows how much time has passed (etcd-time.ts).
-    const { jobTime } = timing;
-    const stamp = await jobTime.stamp(run.host, settings);
+    // Later calls must find the job's time even if their clock is wrong, so every attempt records its stamp.
     return {
-      period: { ...started, ...stamp, ...periodHistory(startMs, jobTime, last) },
-      past: isNewPeriod ? withLatestPeriod(record, jobTime.everyMs) : record?.past,
+      period: { ...started, ...periodHistory(startMs, timing, last) },
+      past: isNewPeriod ? withLatestPeriod(record, timing.everyMs) : record?.past,
     };
   }
   if (timing.type === 'cron' && isNewPeriod) {
-    const stampWithoutLease = { timeMs: run.startedAt, lease: '0', clockHost: run.host };
     return {
-      period: { ...started, ...stampWithoutLease, ...periodHistory(startMs, undefined, last) },
+      period: { ...started, ...periodHistory(startMs, undefined, last) },
       past: withLatestPeriod(record, timing.cron),
     };
   }

@@ -18,6 +18,7 @@ const toleranceMsMax = 300_000;
 const earlyMsMax = 30_000;
 /** The most that a scheduler's call is late when nothing delays it. */
 const punctualMsMax = 2_000;
+const usualTimePattern = /^\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d\.\d{3}Z$/;
 
 export function toleranceMs(everyMs: number): number {
   return Math.min(toleranceMsMax, everyMs * tolerance);
@@ -34,6 +35,8 @@ export function occurrenceAt(startMs: number): Required<Occurrence> {
 
 /** The same for all spellings of a time. */
 export function identityOf(name: string): string {
+  // A name in the usual spelling is its own identity, whether or not its date exists.
+  if (usualTimePattern.test(name)) return name;
   const timeMs = parseTimeMs(name);
   return timeMs === undefined ? name : occurrenceAt(timeMs).name;
 }

@@ -4,12 +4,12 @@
  *
  * - `every: '1h'` (every-call.ts): the period in which the call was made, such as the hour from 03:00.
  * - `cron: '30 2 * * *'` (cron-call.ts): the expression's latest time, such as 02:30 today.
- * - `occurrence: '2027-01-04'` (named-call.ts): that name.
+ * - `occurrence: '2027-01-04'`: that name.
  *
- * All kinds take these steps (`#attempt`). Each adds one of its own, which is an optional method of `CallKind`.
+ * All kinds take these steps (`#attempt`):
  *
  * 1. Read the job's keys (../listing/jobs.ts), whose record shows which occurrences have been started.
- * 2. Skip if this occurrence is one of them, or if an operator has paused the job.
+ * 2. Decide whether to start a run or to skip it (start-rule.ts).
  * 3. Take the job's lock, and record the start on condition that the keys are unchanged (start.ts). If the lock is not
  *    free or the keys have changed, sleep and go back to step 1, until the timeout (wait-budget.ts).
  * 4. Run the job, record its result and release the lock (run.ts).
@@ -24,26 +24,36 @@ import { channels } from '../diagnostics.ts';
 import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import { escapeControls } from '../listing/escape.ts';
 import { formatIdentity } from '../listing/identity.ts';
+import { clusterTimeMs } from '../listing/jobs.ts';
 import { callbackGraceMs } from '../lock/own-lock-waits.ts';
 import { recordRetry } from '../refusals.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { warn } from '../warnings.ts';
-import type { Call, CallKind, CallState } from './call-kind.ts';
+import type { Call, CallKind, CallRead } from './call-kind.ts';
 import { CronCall } from './cron-call.ts';
 import { EveryCall } from './every-call.ts';
-import { isRunOf, stateOf } from './history.ts';
-import { NamedCall } from './named-call.ts';
+import { isRunOf, occurrenceNamed } from './history.ts';
+import type { JobTime } from './job-time.ts';
 import type { Job, OnceKind, OnceRequest } from './options.ts';
 import { RecordStore } from './record.ts';
 import type { OnceResult, Skipped } from './result.ts';
 import { isInOwnRun, type Started, StartedRun } from './run.ts';
 import { type OnceParts, Starter } from './start.ts';
+import { decideStart } from './start-rule.ts';
 import { WaitBudget } from './wait-budget.ts';
 
 /** An attempt that has failed with an error that may pass. */
 interface Outage {
   readonly error: LeaseError;
 }
+
+/** An attempt that has started no run. */
+interface Refusal {
+  readonly skipped: Skipped;
+  readonly mayStartLater: boolean;
+}
+
+const namedTimeoutMs = 3_600_000;
 
 /** One call of `client.once`. */
 export class OnceCall {
@@ -54,6 +64,8 @@ export class OnceCall {
   readonly #called: Instant;
   readonly #kind: CallKind;
   readonly #budget: WaitBudget;
+  /** With `every`, the job's time as of the last read. */
+  #jobTime: JobTime | undefined;
 
   constructor(parts: OnceParts, request: OnceRequest) {
     this.#parts = parts;
@@ -74,18 +86,18 @@ export class OnceCall {
 
   async run<T>(job: Job<T>): Promise<OnceResult<T>> {
     const outcome = await this.#startOrSkip();
-    if (isSkipped(outcome)) {
+    if (!isStarted(outcome)) {
       if (channels.jobSkip.hasSubscribers) channels.jobSkip.publish({ name: this.#request.name, ...outcome });
       return outcome;
     }
-    const cleanup = this.#kind.revokeOldLeases?.(outcome.record);
+    // On etcd, the leases that timed earlier runs are no longer needed.
+    const cleanup = this.#jobTime?.revokeLeases?.((lease) => lease !== outcome.record.period?.lease);
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, outcome);
-    // The schedules of a client that is running jobs let other instances go first (turns.ts).
-    this.#parts.load.count++;
     try {
+      // The schedules of a client that is running jobs let other instances go first (turns.ts).
+      using _load = this.#parts.turns.addLoad();
       return { ran: true, occurrence: outcome.record.lastRun.occurrence, value: await run.run(job) };
     } finally {
-      this.#parts.load.count--;
       await cleanup;
     }
   }
@@ -94,18 +106,18 @@ export class OnceCall {
   async #startOrSkip(): Promise<Started | Skipped> {
     const { context } = this.#parts;
     const signals = [this.#request.options.signal, context.closed];
-    let previous: Skipped | Outage | undefined;
+    let previous: Refusal | Outage | undefined;
     for (let polls = 0; ; polls++) {
       const outcome = await this.#attempt().catch((error) => this.#toOutage(error));
       if (isStarted(outcome)) return outcome;
-      if (isSkipped(outcome)) {
+      if ('skipped' in outcome) {
         // The default timeout does not run out while this call's own occurrence is running.
-        if (outcome.reason === 'running') this.#budget.restartIfDefault();
-        if (!this.#shouldWait(outcome)) return outcome;
+        if (outcome.skipped.reason === 'running') this.#budget.restartIfDefault();
+        if (!this.#shouldWait(outcome)) return outcome.skipped;
         this.#rejectOwnWait();
       } else if (this.#budget.isOver()) {
         // If the previous attempt reached the cluster, this one was only cut short by the timeout.
-        if (previous !== undefined && isSkipped(previous)) return previous;
+        if (previous !== undefined && 'skipped' in previous) return previous.skipped;
         throw this.#notRunError(outcome.error);
       } else {
         this.#reportOutage(outcome, polls);
@@ -116,30 +128,32 @@ export class OnceCall {
     }
   }
 
-  /** Takes steps 1 to 3 once. A `Skipped` is the call's result unless `#shouldWait` calls for another attempt. */
-  async #attempt(): Promise<Started | Skipped> {
-    const kind = this.#kind;
-    const state = await kind.read();
-    // An earlier attempt may have recorded the start and then lost the lock, before it ran the job. The occurrence is
-    // then still new for this call.
-    const status = this.#starter.isOwnStart(state) ? 'new' : stateOf(state.occurrence, state);
-    const repeats = this.#request.options.retry === true && (status === 'failed' || status === 'unknown');
-    if (status !== 'new' && !repeats) {
-      await kind.advanceSchedule?.(state, status);
-      return this.#skip(status, state);
+  /** Takes steps 1 to 3 once. */
+  async #attempt(): Promise<Started | Refusal> {
+    const { subject, options } = this.#request;
+    const read = await this.#kind.read();
+    const { state, occurrence, timing, offsetMs, jobTime } = read;
+    this.#jobTime = jobTime;
+    const decision = decideStart(state, {
+      subject,
+      requester: { type: 'once', retry: options.retry === true },
+      occurrence,
+      timing,
+      nowMs: Math.floor(clusterTimeMs(state.clocksMs, this.#parts.context.clock.wallMs())),
+      isOwnStart: this.#starter.isOwnStart(state),
+    });
+    if (decision.type === 'skip') {
+      const { reason, mayStartLater, scheduleValue } = decision;
+      if (scheduleValue !== undefined) await this.#store.writeSchedule(scheduleValue, state, this.#settings());
+      return { skipped: this.#describeSkip(reason, read), mayStartLater };
     }
-    kind.rejectFutureBackfill?.(state);
-    if (kind.isPaused(state)) return this.#skip('paused', state);
-    if (state.isLocked) return this.#skip('busy', state);
-    const started = await this.#starter.start(kind.startRequest(state), () => this.#settings());
-    return started ?? this.#skip('busy', state);
+    const started = await this.#starter.start(decision, { offsetMs, jobTime, settings: () => this.#settings() });
+    return started ?? { skipped: this.#describeSkip('busy', read), mayStartLater: true };
   }
 
   /** A call waits for the job's lock. With `retry`, it also waits for a run of its own occurrence, which may fail. */
-  #shouldWait({ reason, lastRun }: Skipped): boolean {
-    const { options } = this.#request;
-    const mayChange = reason === 'busy' || (reason === 'running' && options.retry === true);
-    if (!mayChange) return false;
+  #shouldWait({ skipped: { reason, lastRun }, mayStartLater }: Refusal): boolean {
+    if (!mayStartLater) return false;
     if (!this.#budget.isOver()) return true;
     // If the lock is held and no run is recorded, another call may be about to record the start of this occurrence.
     // The result `busy` would hide that the occurrence runs.
@@ -184,7 +198,7 @@ export class OnceCall {
     return { signal: this.#request.options.signal, timeout: this.#budget.requestTimeoutMs() };
   }
 
-  #skip(reason: Skipped['reason'], { occurrence, record, scheduled }: CallState): Skipped {
+  #describeSkip(reason: Skipped['reason'], { occurrence, state: { record, scheduled } }: CallRead): Skipped {
     const by = scheduled === undefined ? '' : ` by ${JSON.stringify(scheduled.cron)} in ${scheduled.timeZone}`;
     const lastRun = record?.lastRun;
     const where = lastRun === undefined ? '' : ` on ${formatIdentity(lastRun)}`;
@@ -205,13 +219,19 @@ export class OnceCall {
 
 function createKind(kind: OnceKind, call: Call): CallKind {
   if (kind.type === 'every') return new EveryCall(call, kind.everyMs);
-  return kind.type === 'cron' ? new CronCall(call, kind.cron) : new NamedCall(call, kind.name);
+  if (kind.type === 'cron') return new CronCall(call, kind.cron);
+  return {
+    defaultTimeoutMs: namedTimeoutMs,
+    async read(): Promise<CallRead> {
+      const state = await call.store.read(call.settings(), kind.name);
+      const { clock } = call.parts.context;
+      // The start's time decides when an archived name is forgotten, so a wrong clock must not give it.
+      const offsetMs = Math.round(clusterTimeMs(state.clocksMs, clock.wallMs()) - clock.wallMs());
+      return { state, occurrence: occurrenceNamed(kind.name, state), timing: { type: 'named' }, offsetMs };
+    },
+  };
 }
 
-function isStarted(outcome: Started | Skipped | Outage): outcome is Started {
+function isStarted(outcome: Started | Skipped | Refusal | Outage): outcome is Started {
   return 'held' in outcome;
-}
-
-function isSkipped(outcome: Started | Skipped | Outage): outcome is Skipped {
-  return 'ran' in outcome;
 }

@@ -1,6 +1,7 @@
 /** The arguments of `client.once` and `client.schedule`. */
 
 import { usageError } from '../arguments/check.ts';
+import { parseLengthMs } from '../lengths.ts';
 import type { JobRun } from '../listing/jobs.ts';
 import type { Held } from '../lock/held.ts';
 import { type LockOptions, parseMaxHoldMs, parseTimeoutMs } from '../lock/locks.ts';
@@ -188,10 +189,11 @@ export function parseOnceKind(options: OnceOptions, reject: Reject): OnceKind {
 
 function parseEveryMs(every: string, reject: Reject): number {
   if (/^[\d.]+$/.test(String(every))) reject(`every needs a unit; write '${every}s' or '${every}ms'`);
-  if (!/^[\d.]+(ms|s|m|h|d)$/.test(every)) {
+  const lengthMs = parseLengthMs(String(every));
+  if (lengthMs === undefined) {
     reject(`every ${JSON.stringify(every)} is not a duration such as 15m; for days, weeks and months, use cron`);
   }
-  const everyMs = Math.round(durationMs(every, 'every'));
+  const everyMs = Math.round(lengthMs);
   if (everyMs === 0) reject('every must be at least 1 ms');
   if (everyMs > everyMsMax) {
     reject(

@@ -1,14 +1,6 @@
 /** The rules of a job's pauses. A time within one does not run, and is neither made up nor missed. */
-import type { Clock } from '../clock.ts';
-import { activePause } from '../listing/job-status.ts';
-import { clusterTimeMs, type Pause } from '../listing/jobs.ts';
+import type { Pause } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
-import type { JobState } from './record.ts';
-
-/** The pause that was in force during a read, by the cluster's time. */
-export function pauseInForce({ pauses, clocksMs }: JobState, clock: Clock): Pause | undefined {
-  return activePause(pauses, clusterTimeMs(clocksMs, clock.wallMs()));
-}
 
 export function isInPause(timeMs: number, pauses: readonly Pause[]): boolean {
   return pauses.some(({ fromMs, untilMs = Number.POSITIVE_INFINITY }) => fromMs <= timeMs && timeMs < untilMs);

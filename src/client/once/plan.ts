@@ -6,22 +6,22 @@
 import { activePause, overdueMs } from '../listing/job-status.ts';
 import type { MissedTimes, ScheduleValue } from '../listing/jobs.ts';
 import { firstUnmissedMs, hasExpression, missedBetween, withAttempts, withPosition } from './due.ts';
-import { lastAttempt, occurrenceNamed } from './history.ts';
+import { occurrenceNamed } from './history.ts';
+import type { Timing } from './next-record.ts';
 import { type Occurrence, occurrenceAt } from './occurrences.ts';
 import type { ScheduleRequest } from './options.ts';
 import { nextPauseMs } from './pauses.ts';
 import type { Position } from './position.ts';
+import { decideStart, type Requester, type Start } from './start-rule.ts';
 
 export interface RunPlan {
   readonly type: 'run';
   readonly occurrence: Occurrence;
-  readonly attempt: number;
+  readonly start: Start;
   /** The delay after a failed attempt. */
   readonly delayMs: number;
   /** The plan does not hold from this time on. */
   readonly untilMs: number;
-  /** Stored together with the start. */
-  readonly value?: ScheduleValue;
 }
 
 /** Stores the schedule without a run. */
@@ -37,7 +37,7 @@ export type Work = RunPlan | StorePlan;
 /** `idle`: there is no work before `untilMs`. `locked`: there is work, but the job's lock is held. */
 export type Plan = Work | { readonly type: 'idle'; readonly untilMs: number } | { readonly type: 'locked' };
 
-type Rules = Pick<ScheduleRequest, 'attempts' | 'catchUpMs'>;
+type Rules = Pick<ScheduleRequest, 'subject' | 'attempts' | 'catchUpMs'>;
 
 /** Bounds of the delay before another attempt. */
 const retryMsMin = 1_000;
@@ -48,7 +48,7 @@ export function planNext(position: Position, rules: Rules): Plan {
   const { state, nowMs } = position;
   const pause = activePause(state.pauses, nowMs);
   const work =
-    planRequest(position) ?? (pause ? undefined : (planAttempt(position, rules) ?? planDue(position, rules)));
+    planRequest(position, rules) ?? planAttempt(position, rules) ?? (pause ? undefined : planDue(position, rules));
   if (work !== undefined) return state.isLocked ? { type: 'locked' } : work;
   return planIdle(
     position,
@@ -71,33 +71,46 @@ export function planRegistration(position: Position, { attempts, catchUpMs }: Ru
 
 /** Identifies a piece of work across reads. Consecutive stores count as one, so they need only one turn. */
 export function idOf(plan: Work): string {
-  return plan.type === 'run' ? `${plan.occurrence.name} ${plan.attempt}` : 'store';
+  return plan.type === 'run' ? `${plan.occurrence.name} ${plan.start.attempt}` : 'store';
 }
 
-/** The run that an operator waits for. */
-function planRequest({ state, nowMs }: Position): RunPlan | undefined {
+/** The run that an operator waits for. The operator has checked whether it needs `force`. */
+function planRequest(position: Position, rules: Rules): Plan | undefined {
+  const { state, nowMs } = position;
   if (state.request === undefined || nowMs >= state.request.untilMs) return undefined;
-  const { attempt, untilMs } = state.request;
-  const occurrence = occurrenceNamed(state.request.occurrence, state);
-  if (lastAttempt(occurrence, state) >= attempt) return undefined;
-  return { type: 'run', occurrence, attempt, delayMs: 0, untilMs, value: { ...state, request: undefined } };
+  const { occurrence, attempt, untilMs } = state.request;
+  const requester = { type: 'operator', force: true, attempt } as const;
+  return planRun(position, rules, occurrenceNamed(occurrence, state), untilMs, requester);
 }
 
 /** A further attempt of the latest time, or the one whose start this instance has recorded but not run. */
-function planAttempt({ state, cron, nowMs, isOwnStart }: Position, rules: Rules): RunPlan | undefined {
-  const { period, lastRun } = state.record ?? {};
+function planAttempt(position: Position, rules: Rules): Plan | undefined {
+  const { state, cron, nowMs } = position;
+  const period = state.record?.period;
   if (period?.succeeded !== false) return undefined;
-  const occurrence = occurrenceAt(period.startMs);
-  const resumes = isOwnStart && lastRun?.occurrence === occurrence.name;
-  if (period.attempt >= rules.attempts && !resumes) return undefined;
   const untilMs = Math.max(cron.next(period.startMs), period.startMs + (rules.catchUpMs ?? 0));
-  if (nowMs >= untilMs) return undefined;
-  const delayMs = resumes ? 0 : Math.min(retryMsMax, retryMsMin * 2 ** (period.attempt - 1));
-  return { type: 'run', occurrence, attempt: period.attempt + (resumes ? 0 : 1), delayMs, untilMs };
+  return nowMs < untilMs ? planRun(position, rules, occurrenceAt(period.startMs), untilMs) : undefined;
+}
+
+/** Returns undefined if the occurrence is not to start. By default, the schedule itself asks for the run. */
+function planRun(
+  { state, cron, nowMs, isOwnStart }: Position,
+  { subject, attempts, catchUpMs }: Rules,
+  occurrence: Occurrence,
+  untilMs: number,
+  requester: Requester = { type: 'schedule', attempts, catchUpMs },
+): Plan | undefined {
+  const timing: Timing = { type: 'cron', cron };
+  const start = decideStart(state, { subject, requester, occurrence, timing, nowMs, isOwnStart });
+  if (start.type === 'skip') return start.mayStartLater ? { type: 'locked' } : undefined;
+  const followsFailure = requester.type === 'schedule' && start.attempt > 1 && !start.isResumed;
+  const delayMs = followsFailure ? Math.min(retryMsMax, retryMsMin * 2 ** (start.attempt - 2)) : 0;
+  return { type: 'run', occurrence, start, delayMs, untilMs };
 }
 
 /** Gives up the times that are not to run, and otherwise starts the first one that is due. */
-function planDue({ state, cron, nowMs, afterMs }: Position, { attempts, catchUpMs }: Rules): Plan | undefined {
+function planDue(position: Position, rules: Rules): Plan | undefined {
+  const [{ state, cron, nowMs, afterMs }, { attempts, catchUpMs }] = [position, rules];
   const firstMs = cron.next(afterMs);
   if (firstMs > nowMs) return undefined;
   const dueMs = firstUnmissedMs(cron, afterMs, nowMs, catchUpMs);
@@ -111,16 +124,15 @@ function planDue({ state, cron, nowMs, afterMs }: Position, { attempts, catchUpM
   if (missed !== undefined) {
     return { type: 'store', value: withPosition(state, cron, missed.toMs, { catchUpMs, missed }), missed };
   }
-  const [occurrence, value] = [occurrenceAt(dueMs), withPosition(state, cron, dueMs, { catchUpMs })];
-  // An operator has run this time by its name.
-  if (lastAttempt(occurrence, state) > 0) return { type: 'store', value };
-  return { type: 'run', occurrence, attempt: 1, delayMs: 0, untilMs: never, value };
+  // There is no run if an operator has already run this time by its name.
+  const run = planRun(position, rules, occurrenceAt(dueMs), never);
+  return run ?? { type: 'store', value: withPosition(state, cron, dueMs, { catchUpMs }) };
 }
 
 /** Keeps the stored schedule current, because the cluster judges by it whether the job is overdue. */
 function planIdle({ state, cron, nowMs, afterMs, wasStored }: Position, rules: Rules, untilMs: number): Plan {
   const [{ scheduled }, { attempts, catchUpMs }] = [state, rules];
-  // Release 0.6.0 drops this field, and a job without it refuses an operator's run.
+  // The key was deleted and stored again, or a call of `once` has stored it. An operator's run needs this field.
   if (scheduled !== undefined && scheduled.attempts === undefined) {
     return { type: 'store', value: withAttempts(state, attempts) };
   }

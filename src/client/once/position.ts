@@ -5,10 +5,11 @@
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
 import { overdueMs } from '../listing/job-status.ts';
-import type { ScheduleValue } from '../listing/jobs.ts';
+import type { Pause, ScheduleValue } from '../listing/jobs.ts';
 import type { Cron } from './cron.ts';
 import { hasExpression, owingCron, resumeAfterMs } from './due.ts';
 import type { Observation } from './mirror.ts';
+import { skipPauses } from './pauses.ts';
 import type { Starter } from './start.ts';
 
 /** The job's keys and the cluster's time, and where this instance stands in them. */
@@ -30,8 +31,10 @@ export class PositionTracker {
   /** The cluster's time at the first read. */
   #openedMs: number | undefined;
   #wasStored = false;
-  /** `afterMs` at the last read. The instance resumes there if the schedule's key is deleted or replaced. */
+  /** How far the schedule is known to have got. The instance resumes there if its key is deleted or replaced. */
   #sinceMs: number | undefined;
+  /** The pauses that the key last had. Deleting it ends them, but their times must not be made up. */
+  #pauses: readonly Pause[] = [];
   /**
    * The latest scheduled time that this instance has seen started. A cluster that was restored from a backup may have
    * forgotten that start, and the time must not run again.
@@ -64,10 +67,15 @@ export class PositionTracker {
     if (startedMs <= nowMs + overdueMs) this.#startedMs = Math.max(this.#startedMs, startedMs);
 
     const cron = (this.#wasStored ? undefined : owingCron(own, state, Math.min(nowMs, this.#openedMs), nowMs)) ?? own;
-    const sinceMs = Math.min(nowMs, this.#sinceMs ?? this.#openedMs);
+    const deletedPauses = state.scheduled === undefined ? this.#pauses : [];
+    const sinceMs = Math.min(nowMs, skipPauses(cron, this.#sinceMs ?? this.#openedMs, deletedPauses, nowMs));
     const afterMs = resumeAfterMs(cron, state, { sinceMs, nowMs, seenMs: Math.min(nowMs, this.#startedMs) });
     this.#cron = cron;
+    this.#pauses = state.pauses;
+    // The time of a copy may be wrong, and `afterMs` depends on it. So of a copy, only the stored position counts.
+    const storedMs = hasExpression(state.scheduled, own) ? state.scheduled?.afterMs : undefined;
     if (source === 'read' && cron === own) this.#sinceMs = afterMs;
+    else if (storedMs !== undefined) this.#sinceMs = Math.max(this.#sinceMs ?? 0, storedMs);
     return { state, nowMs, cron, afterMs, wasStored: this.#wasStored, isOwnStart: this.#starter.isOwnStart(state) };
   }
 }

@@ -1,6 +1,7 @@
 /** Chooses the scheduled time for an operator's run of a job (control.ts), and refuses one that is likely a mistake. */
 import { invalidArgument } from '../errors.ts';
-import { isCronTime, parseTimeMs } from '../listing/jobs.ts';
+import { isCronTime } from '../listing/jobs.ts';
+import { parseWrittenTimeMs } from '../times.ts';
 import { iso, type Read } from './controlled-job.ts';
 import { lastAttempt, storedCron } from './history.ts';
 
@@ -23,13 +24,13 @@ export function chooseTimeMs(
     const latestMs = cron.latest(nowMs);
     return change !== undefined && latestMs < change.atMs ? change.lastStartedMs : latestMs;
   }
-  const timeMs = typeof at === 'string' ? parseTimeMs(at) : at.getTime();
-  if (timeMs === undefined || !(timeMs > 0)) {
-    const example = iso(cron.latest(nowMs));
+  const example = iso(cron.latest(nowMs));
+  const timeMs = typeof at === 'string' ? parseWrittenTimeMs(at, example) : at.getTime();
+  if (!(timeMs > 0)) {
     throw invalidArgument(`${JSON.stringify(String(at))} is not a time with an offset, such as ${example}`);
   }
   if (timeMs > nowMs) {
-    throw invalidArgument(`${iso(timeMs)} lies in the future; the latest time is ${iso(cron.latest(nowMs))}`);
+    throw invalidArgument(`${iso(timeMs)} lies in the future; the latest time is ${example}`);
   }
   // A time that was started is the job's own under any expression, and `run` checks whether it has succeeded.
   if (force === true || lastAttempt({ name: iso(timeMs) }, state) > 0) return timeMs;

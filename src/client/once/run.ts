@@ -16,14 +16,15 @@ import type { ClientContext } from '../context.ts';
 import { channels, type JobRunMessage, type JobTraceMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
-import { type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
+import { decodeJobRecord, failedCommandText, type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
 import { enclosingScopes, runInScopes } from '../lock/callback-scope.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
-import { heldCompares, isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
+import { isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
 import { lostError } from '../lock/wait.ts';
 import { retryOutages } from '../retry-outages.ts';
 import { warn } from '../warnings.ts';
-import { withNamed } from './history.ts';
+import { runsOf, withNamed } from './history.ts';
+import { type Change, combine } from './job-keys.ts';
 import type { Job, JobContext, JobRequest } from './options.ts';
 import type { RecordStore } from './record.ts';
 
@@ -54,13 +55,14 @@ type WriteResult = 'written' | 'refused' | Error;
 /** The error of a run that outlasts the `grace` of `Schedule.close`. requested-run.ts finds it in the record. */
 export const stoppedText = 'the run was stopped, because its schedule was closed';
 const errorLengthMax = 200;
-export const stderrLengthMax = 1_000;
 
 export class StartedRun {
   readonly #context: ClientContext;
   readonly #request: JobRequest;
   readonly #store: RecordStore;
   readonly #started: Started;
+  /** How often a write of the result was sent. */
+  #writeAttempts = 0;
 
   constructor(context: ClientContext, request: JobRequest, store: RecordStore, started: Started) {
     this.#context = context;
@@ -82,8 +84,7 @@ export class StartedRun {
     held.stopMaxHold();
     const duration = Math.round(elapsedMs(this.#context.clock, start));
 
-    const { end, write } = await this.#recordResult({ outcome, loss: knownLoss, stopReason, duration });
-    await held[Symbol.asyncDispose]();
+    const { end, write } = await this.#finish({ outcome, loss: knownLoss, stopReason, duration });
 
     if (channels.jobRun.hasSubscribers) channels.jobRun.publish({ name, ...finishedRun(record.lastRun, end) });
     if (outcome.status === 'rejected') throw outcome.reason;
@@ -110,37 +111,66 @@ export class StartedRun {
   }
 
   /**
-   * This process knows whether the lock's lease has outlasted the job, but not whether someone has removed the lock's
-   * key. So the write requires that the key exists. Returns `end`, with the loss if it finds such a removal.
+   * Records the result and releases the lock, in one write if the lock is still held. This process knows whether the
+   * lock's lease has outlasted the job, but not whether someone has removed the lock's key. So that write requires that
+   * the key exists. Returns `end`, with the loss if it finds such a removal.
    */
-  async #recordResult(end: JobEnd): Promise<{ readonly end: JobEnd; readonly write: WriteResult }> {
+  async #finish(end: JobEnd): Promise<{ readonly end: JobEnd; readonly write: WriteResult }> {
     const { held } = this.#started;
-    if (end.loss !== undefined) return { end, write: await this.#write(end) };
-    const write = await this.#write(end, guardOf(held));
+    if (end.loss !== undefined) {
+      const write = await this.#writeWithoutLock(end);
+      await held[Symbol.asyncDispose]();
+      return { end, write };
+    }
+    let write = 'refused' as WriteResult;
+    const deleteKey = async (): Promise<boolean> => {
+      write = await this.#writeAndRelease(end);
+      return write === 'written';
+    };
+    // If the write is refused, either the record has changed or the key is gone, and the ordinary release tells which.
+    // A key that is gone although its lease lasts was removed by someone, perhaps during the job. If the lease has
+    // ended, it did so after the job, which is no loss.
+    const loss = await held.releaseBy(deleteKey).then(
+      () => undefined,
+      (error) => (hasCode(error, 'not_held') ? error : undefined),
+    );
     if (write !== 'refused') return { end, write };
-    // Either the record has changed or the key is gone. Releasing the lock now, instead of in `run`, tells which.
-    const checkedEnd = { ...end, loss: await findRemovalByRelease(held) };
-    return { end: checkedEnd, write: await this.#write(checkedEnd) };
+    return { end: { ...end, loss }, write: await this.#writeWithoutLock({ ...end, loss }) };
   }
 
-  /**
-   * Writes the result unless the record has changed, so even without a guard it replaces no later run. Never rejects.
-   * It retries for one TTL at most, because the job can run nowhere until the lock is released. After a loss or a
-   * release, `held.signal` has aborted, and it makes a single attempt.
-   */
-  async #write(end: JobEnd, guard?: Guard): Promise<WriteResult> {
-    const { held, modRevision } = this.#started;
-    const finished = finishedRecord(this.#started, end);
+  /** Never rejects. It retries for one TTL at most, because the job can run nowhere until the lock is released. */
+  #writeAndRelease(end: JobEnd): Promise<WriteResult> {
+    const { held } = this.#started;
+    const { key, handle } = held.acquired;
+    const release = { compare: held.uncheckedGuard.compare, success: [{ requestDeleteRange: { key } }] };
+    const change = combine(this.#resultChange(end), release);
     const { clock } = this.#context;
-    const endMs = clock.monotonicMs() + held.acquired.handle.session.ttl;
+    const endMs = clock.monotonicMs() + handle.session.ttl;
     const shouldRetry = (error: unknown): error is LeaseError =>
       error instanceof LeaseError && error.retryable && clock.monotonicMs() < endMs;
-    const write = (): Promise<bigint | undefined> => this.#store.write(finished, modRevision, guard);
-    const options = { subject: this.#request.subject, signal: held.signal, shouldRetry };
-    return await retryOutages(this.#context, options, write).then(
-      (written) => (written === undefined ? 'refused' : 'written'),
-      (error: Error) => error,
-    );
+    const options = { subject: this.#request.subject, signal: handle.session.signal, shouldRetry };
+    return retryOutages(this.#context, options, () => this.#write(change)).catch((error: Error) => error);
+  }
+
+  /** Never rejects, and makes a single attempt. */
+  #writeWithoutLock(end: JobEnd): Promise<WriteResult> {
+    return this.#write(this.#resultChange(end)).catch((error: Error) => error);
+  }
+
+  /** Requires the record to be unchanged since the start, so even without the lock it replaces no later run. */
+  #resultChange(end: JobEnd): Change {
+    return this.#store.keys.recordChange(finishedRecord(this.#started, end), this.#started.modRevision);
+  }
+
+  async #write(change: Change): Promise<WriteResult> {
+    const result = await this.#store.write(change, 'record', {}, { onAttempt: () => this.#writeAttempts++ });
+    if ('revision' in result) return 'written';
+    if (this.#writeAttempts === 1) return 'refused';
+    // An earlier attempt may have been applied. That has released the lock, so further runs may have followed.
+    const { token } = this.#started.held;
+    const run = runsOf(result.found && decodeJobRecord(result.found.value)).find((each) => each.token === token);
+    if (run === undefined) return new Error('the response was lost, and its record has changed');
+    return run.duration === undefined ? 'refused' : 'written';
   }
 }
 
@@ -148,17 +178,6 @@ export class StartedRun {
 export function isInOwnRun(context: ClientContext, name: string): boolean {
   const queue = queueRange(jobLockName(name), context.namespace);
   return enclosingScopes().some((scope) => scope.context === context && isDirectlyUnder(queue, scope.key));
-}
-
-/**
- * Releases the lock. If its key is gone although its lease lasts, someone has removed it, perhaps during the job, and
- * this returns the error. If the lease has ended, it did so after the job, which is no loss.
- */
-function findRemovalByRelease(held: Held): Promise<LeaseError | undefined> {
-  return held.release().then(
-    () => undefined,
-    (error) => (hasCode(error, 'not_held') ? error : undefined),
-  );
 }
 
 /** Puts the result into the record twice: as `lastRun`, and into the entry of its occurrence. */
@@ -177,12 +196,7 @@ function finishedRun(started: JobRun, { outcome, loss, stopReason, duration }: J
   const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
   // A loss or a stop aborts the job's signal, so it says more than the error that the job throws in response.
   const error = result === 'succeeded' ? undefined : describeError(loss ?? stopReason ?? thrown);
-  return { ...started, result, error, ...stderrOf(thrown), duration };
-}
-
-/** The condition that the lock is held. Unlike `held.guard`, this does not throw once the lock is lost. */
-function guardOf({ acquired: { key, token, handle } }: Held): Guard {
-  return { compare: heldCompares(key, token, handle.session.id) };
+  return { ...started, result, error, duration };
 }
 
 function createJobContext(lock: Held, { occurrence, attempt }: JobRun, stop: AbortSignal | undefined): JobContext {
@@ -215,21 +229,26 @@ function withStop(lock: Held, stop: AbortSignal): AbortSignal {
   return either.signal;
 }
 
-/** The end of an error's `stderr`, which the errors of `child_process.execFile` and of `leasectl once` have. */
-function stderrOf(error: unknown): Pick<JobRun, 'stderr'> {
-  try {
-    const { stderr } = Object(error) as { readonly stderr?: unknown };
-    return typeof stderr === 'string' && stderr !== '' ? { stderr: stderr.slice(-stderrLengthMax) } : {};
-  } catch {
-    return {};
-  }
-}
-
 /** A job may throw anything, even a value that cannot be converted to text. */
 function describeError(error: unknown): string {
   try {
-    return String((error as { readonly message?: unknown } | null)?.message ?? error).slice(0, errorLengthMax);
+    const fields: ErrorFields = Object(error);
+    return (describeCommandError(fields) ?? String(fields['message'] ?? error)).slice(0, errorLengthMax);
   } catch {
     return 'an object was thrown';
   }
+}
+
+type ErrorFields = Readonly<Record<string, unknown>>;
+
+/**
+ * The errors of `child_process`, execa and zx have the command's arguments and error output in their message. Either
+ * may have a password, and everyone who may read the job would see it. So only how the command ended is recorded.
+ */
+function describeCommandError({ stderr, killed, exitCode, status, code, signal }: ErrorFields): string | undefined {
+  if (stderr === undefined && killed === undefined) return undefined;
+  const exitStatus = [exitCode, status, code].find(Number.isInteger);
+  if (exitStatus !== undefined) return `exit status ${exitStatus}`;
+  const cause = [code, signal].find((each) => typeof each === 'string');
+  return cause && `${failedCommandText}: ${cause}`;
 }

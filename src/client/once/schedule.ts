@@ -15,7 +15,10 @@
  *
  * 3. Wait for its *turn* at the work, a short delay that is longer for a busy or failing instance (turns.ts). If
  *    another instance is first, the keys change, which ends the wait.
- * 4. Read the keys, because the copy may be late, and do the work if it is still needed (`#work`).
+ * 4. Check the cluster's time, and do the work if it is still needed (`#work`).
+ *
+ * A run thus takes four calls: the read for step 4, the lock, the start, and the result with the release. The runs of a
+ * burst share that read.
  *
  * Invariants: F14 (a scheduled time runs once), V18 (no scheduled time is lost unnoticed).
  */
@@ -27,8 +30,9 @@ import { Wait, waitToOpen } from '../lock/wait.ts';
 import { isTransient, recordRetry } from '../refusals.ts';
 import { type Duration, durationMs } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
-import { readWithTime } from './cluster-time.ts';
+import { type RecentTime, readWithTime } from './cluster-time.ts';
 import { isRunOf } from './history.ts';
+import type { JobWatches } from './job-watches.ts';
 import { JobMirror } from './mirror.ts';
 import { occurrenceAt } from './occurrences.ts';
 import type { Job, ScheduleRequest } from './options.ts';
@@ -39,9 +43,12 @@ import { isInOwnRun, StartedRun, stoppedText } from './run.ts';
 import { ScheduleReporter } from './schedule-reporter.ts';
 import { type OnceParts, Starter } from './start.ts';
 import { TurnTaker } from './turn-taker.ts';
+import type { Place } from './turns.ts';
 
 export interface ScheduleParts extends OnceParts {
   readonly watchPool: WatchStreamPool;
+  readonly watches: JobWatches;
+  readonly recentTime: RecentTime;
 }
 
 /** Options of a schedule's `close`. */
@@ -55,6 +62,8 @@ export interface CloseOptions {
 
 /** The delay before the next step after an error that only an operator can remedy, such as a missing permission. */
 const stuckMs = 60_000;
+/** The winner of a race for the lock normally records its start within this time. */
+const raceMs = 500;
 
 /** `outdated`: the plan has ceased to hold before the work began. `lostRace`: another instance was quicker to write. */
 type WorkResult = 'done' | 'outdated' | 'lostRace';
@@ -84,12 +93,12 @@ export class Schedule implements AsyncDisposable {
     this.#parts = parts;
     this.#request = request;
     this.#job = job;
-    this.#store = new RecordStore(parts.context, request.name);
+    this.#store = new RecordStore(parts.context, request.name, (key, stored) => this.#mirror.onStored(key, stored));
     this.#starter = new Starter(parts, request, this.#store);
     this.#positions = new PositionTracker(request.cron, this.#starter);
     this.#turns = new TurnTaker(parts);
     this.#reporter = new ScheduleReporter(request);
-    this.#mirror = new JobMirror(parts.watchPool, request.name, this.#stop.signal);
+    this.#mirror = new JobMirror(parts.watchPool, parts.watches, request.name, this.#stop.signal);
   }
 
   /** @internal Resolves once the cluster has the expression. */
@@ -98,6 +107,7 @@ export class Schedule implements AsyncDisposable {
     const schedule = new Schedule(parts, request, job);
     const register = (wait: Wait): Promise<void> => wait.retry(() => schedule.#register(wait.signal));
     await Wait.run(context, waitToOpen(context, request), register).catch((error) => {
+      schedule.#stop.abort();
       throw schedule.#store.explain(request.subject, error);
     });
     schedule.#loopEnded = schedule.#loop();
@@ -134,16 +144,19 @@ export class Schedule implements AsyncDisposable {
 
   /** Makes sure that the cluster has the schedule. It tries again if another instance was quicker to write. */
   async #register(signal: AbortSignal): Promise<void> {
+    // This may follow a write that has failed, and may have been applied.
+    this.#mirror.invalidate();
     for (;;) {
-      const position = await this.#read(signal);
+      const position = this.#positionFromCopy() ?? (await this.#read(signal));
       const value = planRegistration(position, this.#request);
       if (value === undefined) return;
       if (await this.#store.writeSchedule(value, position.state, { signal })) {
         this.#positions.onStored(value);
         this.#turns.onRegistered(position.state.record);
-        // The copy lacks this write.
-        return this.#mirror.invalidate();
+        return;
       }
+      // The response has brought the other instance's value, unless the key was deleted.
+      await this.#mirror.untilExpectedChange(0);
     }
   }
 
@@ -154,7 +167,6 @@ export class Schedule implements AsyncDisposable {
     const unsubscribes = [context.closed, this.#request.options.signal].map((each) =>
       onAbort(each, () => this.#stop.abort()),
     );
-    this.#mirror.follow();
     let isStuck = false;
     while (!signal.aborted) {
       try {
@@ -165,7 +177,7 @@ export class Schedule implements AsyncDisposable {
         const error = this.#store.explain(this.#request.subject, thrown as Error);
         if (isTransient(error)) {
           recordRetry(context, this.#request.subject, error);
-          await this.#backOff();
+          await this.#mirror.untilChange(pollDelayMs(context.clock, this.#setbacks++));
         } else {
           if (!isStuck) this.#reporter.report(error, { kind: 'stuck' });
           isStuck = true;
@@ -182,46 +194,53 @@ export class Schedule implements AsyncDisposable {
   async #step(): Promise<void> {
     const position = this.#positionFromCopy() ?? (await this.#read(this.#stop.signal));
     const plan = planNext(position, this.#request);
+    if (plan.type === 'locked' || plan.type === 'idle') this.#turns.forgetTurn();
     if (plan.type === 'locked') return await this.#mirror.untilUnlocked(position);
     if (plan.type === 'idle') {
-      this.#turns.onIdle();
       this.#setbacks = 0;
       return await this.#mirror.untilChange(plan.untilMs - position.nowMs);
     }
     const result = await this.#workInTurn(plan, position);
     if (result === 'done') this.#setbacks = 0;
     // The winner's write may not have reached the copy yet, and the next step would then try the same work at once.
-    if (result === 'lostRace') await this.#backOff();
-  }
-
-  #backOff(): Promise<void> {
-    return this.#mirror.untilChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++));
+    if (result === 'lostRace') {
+      await this.#mirror.untilExpectedChange(pollDelayMs(this.#parts.context.clock, this.#setbacks++, raceMs));
+    }
   }
 
   /** Waits for this instance's turn and does the work, unless the keys change or the plan expires first. */
   async #workInTurn(plan: Work, position: Position): Promise<WorkResult> {
-    const validMs = plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY;
     // Until it is disposed, the turn counts toward the client's load, which delays the turns of its other schedules.
-    using turn = await this.#mirror.whileUnchanged(validMs, (signal) => this.#turns.take(plan, position, signal));
-    return turn === undefined ? 'outdated' : await this.#work(idOf(plan));
+    using place = this.#turns.enter(plan, position, () => this.#mirror.wake());
+    await this.#mirror.untilChange(plan.type === 'run' ? plan.untilMs - position.nowMs : Number.POSITIVE_INFINITY);
+    return place.hasTurn ? await this.#work(plan, place) : 'outdated';
   }
 
-  /** Reads the keys, and does the work with this `id` if the job still needs it. */
-  async #work(id: string): Promise<WorkResult> {
-    const { signal } = this.#stop;
-    const position = await this.#read(signal);
+  /** Does the work if the job still needs it by the cluster's present time. */
+  async #work(intended: Work, place: Place): Promise<WorkResult> {
+    const position = await this.#confirmPosition(intended);
     const plan = planNext(position, this.#request);
-    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== id) return 'outdated';
+    if (plan.type === 'idle' || plan.type === 'locked' || idOf(plan) !== idOf(intended)) return 'outdated';
     this.#reportLosses(plan, position);
+    // `close` waits for a store. If it were cancelled, it could be applied after an `unschedule` that follows `close`.
     const isDone =
       plan.type === 'run'
-        ? await this.#run(plan, position)
-        : await this.#store.writeSchedule(plan.value, position.state, { signal });
-    if (isDone) {
-      // The copy may lack this write, and the next step would then plan the same work.
-      this.#mirror.invalidate();
-    }
+        ? await this.#run(plan, place)
+        : await this.#store.writeSchedule(plan.value, position.state, {});
+    if (isDone) place.endStart('won');
     return isDone ? 'done' : 'lostRace';
+  }
+
+  /**
+   * The start of a scheduled time needs no read if another has just confirmed the copy's time. Other work does: a late
+   * copy would report times as missed that have run, and only a read has the archive's entry for a named occurrence.
+   */
+  async #confirmPosition(work: Work): Promise<Position> {
+    const { signal } = this.#stop;
+    if (work.type === 'store') return await this.#read(signal);
+    if (work.occurrence.startMs === undefined) return await this.#read(signal, work.occurrence.name);
+    const position = this.#positionFromCopy();
+    return position !== undefined && this.#parts.recentTime.confirms(position) ? position : await this.#read(signal);
   }
 
   /** Returns undefined if the keys must be read. */
@@ -233,32 +252,34 @@ export class Schedule implements AsyncDisposable {
     return seemsToHaveRunInFuture ? undefined : position;
   }
 
-  async #read(signal: AbortSignal): Promise<Position> {
-    const { context } = this.#parts;
+  async #read(signal: AbortSignal, occurrence?: string): Promise<Position> {
+    const { context, recentTime } = this.#parts;
     const { subject } = this.#request;
     const read = { context, store: this.#store, subject, lastOffsetMs: this.#offsetMs, agreementMs: clockPrecisionMs };
     const observation = await this.#mirror.refresh(async () => {
-      const { state, offsetMs } = await readWithTime(read, { signal });
+      const { state, offsetMs } = await readWithTime(read, { signal }, occurrence);
       this.#offsetMs = offsetMs;
       return { state, nowMs: context.clock.wallMs() + offsetMs };
     });
+    recentTime.record(observation);
     return this.#positions.advance(observation, 'read');
   }
 
   /** Resolves to false if the job could not start. */
-  async #run({ occurrence, attempt, value }: RunPlan, { state, cron }: Position): Promise<boolean> {
-    const timing = { type: 'cron', cron } as const;
-    const request = { state, occurrence, attempt, timing, scheduleValue: value, offsetMs: this.#offsetMs };
-    const started = await this.#starter.start(request, () => ({ signal: this.#stop.signal }));
+  async #run({ occurrence, start }: RunPlan, place: Place): Promise<boolean> {
+    const settings = { signal: this.#stop.signal };
+    const offsetMs = Math.round(start.request.nowMs - this.#parts.context.clock.wallMs());
+    const started = await this.#starter.start(start, { offsetMs, settings: () => settings });
     if (started === undefined) return false;
+    place.endStart('won');
     this.#lastOwnRunToken = started.held.token;
     const run = new StartedRun(this.#parts.context, this.#request, this.#store, started);
-    const [outcome] = await Promise.allSettled([run.run(this.#job, this.#stopRun.signal)]);
-    if (outcome.status === 'fulfilled') {
+    try {
+      await run.run(this.#job, this.#stopRun.signal);
       this.#turns.onSucceeded(started.held.token);
-    } else {
+    } catch (error) {
       this.#turns.onFailed(occurrence);
-      this.#reporter.report(outcome.reason, { kind: 'failed', occurrence: occurrence.name, attempt });
+      this.#reporter.report(error, { kind: 'failed', occurrence: occurrence.name, attempt: start.attempt });
     }
     return true;
   }

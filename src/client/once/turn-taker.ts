@@ -5,7 +5,7 @@ import type { Occurrence } from './occurrences.ts';
 import { idOf, type Work } from './plan.ts';
 import type { Position } from './position.ts';
 import type { OnceParts } from './start.ts';
-import { type Standing, Turn } from './turns.ts';
+import type { Place, Standing, Turn } from './turns.ts';
 
 export class TurnTaker {
   readonly #parts: OnceParts;
@@ -18,28 +18,28 @@ export class TurnTaker {
     this.#parts = parts;
   }
 
-  /** Like `Turn.take`. Any change of the job's keys ends the wait, so a further call for the same work continues it. */
-  take(work: Work, position: Position, signal: AbortSignal): Promise<Disposable | undefined> {
-    const { context, load } = this.#parts;
+  /** Like `Turns.enter`. Any change of the job's keys ends the wait, so another call for the same work resumes it. */
+  enter(work: Work, position: Position, onTurn: () => void): Place {
+    const { turns } = this.#parts;
     const workId = idOf(work);
     if (this.#waiting?.workId !== workId) {
-      this.#waiting = { workId, turn: new Turn(context.clock, load, this.#standing(work, position)) };
+      this.#waiting = { workId, turn: turns.create(this.#standing(work, position)) };
     }
-    return this.#waiting.turn.take(signal);
+    return turns.enter(this.#waiting.turn, onTurn);
   }
 
-  onIdle(): void {
+  /** If the delays of all instances ran out during another run, they would all try at its end. So they begin again. */
+  forgetTurn(): void {
     this.#waiting = undefined;
   }
 
   onSucceeded(token: bigint): void {
-    this.#parts.load.failed = undefined;
+    this.#parts.turns.onSucceeded();
     this.#firstTurn = { afterToken: token };
   }
 
   onFailed(occurrence: Occurrence): void {
-    const { context, load } = this.#parts;
-    load.failed = { count: (load.failed?.count ?? 0) + 1, atMs: context.clock.monotonicMs() };
+    this.#parts.turns.onFailed();
     this.#lastFailed = occurrence;
     this.#firstTurn = undefined;
   }

@@ -173,10 +173,8 @@ export class JobMetrics {
       lockKeys.map(({ createRevision }) => BigInt(createRevision)),
     );
     if (record === undefined && schedule === undefined) return { bytes };
-    return {
-      status: jobStatus(toJobInfo({ namespace, name }, record, schedule ?? noSchedule), nowMs),
-      bytes,
-    };
+    const job = toJobInfo({ namespace, name }, record, schedule ?? noSchedule);
+    return job.isRemoved ? { bytes } : { status: jobStatus(job, nowMs), bytes };
   }
 
   /** Empty if the key does not exist, or has a value that is too long. */

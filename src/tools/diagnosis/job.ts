@@ -97,7 +97,7 @@ function describeStatus(job: JobInfo, nowMs: number, suggest: (command: string) 
   }
   const status = jobStatus(job, nowMs);
   if (status === 'failed') {
-    return `failed for ${formatOccurrence(job.failed)}; ${suggest('job show')} has the error output`;
+    return `failed for ${formatOccurrence(job.failed)}; ${suggest('job show')} has its runs`;
   }
   if (status === 'missed') return 'missed: its latest time was given up, or may not have run';
   if (status !== 'overdue') return status;

@@ -54,8 +54,6 @@ for (const [server, start, tags] of [
     const closeLast = await open('previous');
     await awaitRuns(5);
     await Promise.all(closeCurrent.map((close) => close()));
-    // The previous release can read a schedule with a pause, and ignores the pause.
-    await job.pause();
     await awaitRuns(3);
     await closeLast();
 

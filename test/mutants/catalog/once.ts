@@ -1,10 +1,10 @@
 /** Planted bugs in `client.once` and `client.schedule`, which the simulations in `test/sim/once` find. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const once = 'src/client/once/once.ts';
+const rule = 'src/client/once/start-rule.ts';
 const jobTime = 'src/client/once/job-time.ts';
 const etcdTime = 'src/client/once/etcd-time.ts';
-const record = 'src/client/once/record.ts';
+const keys = 'src/client/once/job-keys.ts';
 const history = 'src/client/once/history.ts';
 const plan = 'src/client/once/plan.ts';
 const turns = 'src/client/once/turns.ts';
@@ -63,21 +63,26 @@ export const onceMutants: readonly Mutant[] = [
     'J6',
     'a start is recorded although the record has changed since it was read',
     ['F11'],
-    edit(record, "[keyHas(key, 'modRevision', modRevision), ...", '[...'),
+    edit(keys, "[keyHas(key, 'modRevision', modRevision)]", '[]'),
   ),
   mutant(
     'J7',
     'a failed run is repeated without retry',
     ['F11'],
-    edit(once, "this.#request.options.retry === true && (status === 'failed'", "(status === 'failed'"),
+    edit(rule, 'requester.retry && isUnfinished', 'isUnfinished'),
   ),
   mutant(
     'J8',
     'a call with retry does not wait for the result of a run',
     ['V16'],
-    edit(once, "reason === 'running' && options.retry === true", 'false'),
+    edit(rule, 'mayStartLater: isWanted', 'mayStartLater: false'),
   ),
-  mutant('J9', 'a call skips its period if the lock is held', ['V16'], edit(once, "reason === 'busy' || ", '')),
+  mutant(
+    'J9',
+    'a call skips its period if the lock is held',
+    ['V16'],
+    edit(rule, "'busy', mayStartLater: true", "'busy', mayStartLater: false"),
+  ),
   mutant(
     'J10',
     'a crashed run counts as running',
@@ -99,7 +104,7 @@ export const onceMutants: readonly Mutant[] = [
     'a success is not remembered',
     ['F11'],
     edit('src/client/once/run.ts', 'period && { ...period, succeeded }', 'period'),
-    edit(history, "succeeded: run.result === 'succeeded'", 'succeeded: false'),
+    edit(history, "succeeded: result === 'succeeded'", 'succeeded: false'),
   ),
   scheduleMutant(
     'J13',
@@ -155,19 +160,20 @@ export const onceMutants: readonly Mutant[] = [
     'J20',
     'an occurrence gets one attempt too many',
     ['F14'],
-    edit(plan, 'period.attempt >= rules.attempts', 'period.attempt > rules.attempts'),
+    edit(rule, 'attemptsMade) < requester.attempts', 'attemptsMade) <= requester.attempts'),
   ),
   scheduleMutant(
     'J21',
     'a success is repeated while attempts are left',
     ['F14'],
     edit(plan, 'period?.succeeded !== false', 'period === undefined'),
+    edit(rule, 'return isUnfinished && Math.max', 'return Math.max'),
   ),
   scheduleMutant(
     'J22',
     'the delay between attempts does not grow',
     ['F14'],
-    edit(plan, 'retryMsMin * 2 ** (period.attempt - 1)', 'retryMsMin'),
+    edit(plan, 'retryMsMin * 2 ** (start.attempt - 2)', 'retryMsMin'),
   ),
   scheduleMutant(
     'J23',
@@ -198,13 +204,13 @@ export const onceMutants: readonly Mutant[] = [
     'J33',
     'a busy instance keeps its turn',
     ['V21'],
-    edit(turns, 'this.#load.count + this.#fraction', 'this.#fraction'),
+    edit(turns, '(count + this.#fraction', '(this.#fraction'),
   ),
   operationMutant(
     'J41',
     "an instance that has failed the job's last run keeps its turn",
     ['V21'],
-    edit(turns, ' + this.#addedLoad;', ';'),
+    edit(turns, ' * scale) + this.#addedLoad;', ' * scale);'),
   ),
   operationMutant(
     'J34',
@@ -216,13 +222,13 @@ export const onceMutants: readonly Mutant[] = [
     'J35',
     'a pause does not hold back further attempts',
     ['F17'],
-    edit(plan, 'planRequest(position) ??', 'planRequest(position) ?? planAttempt(position, rules) ??'),
+    edit(rule, "if (requester.type === 'operator') return false;", "if (requester.type !== 'once') return false;"),
   ),
   operationMutant(
     'J36',
     'a start overwrites a pause that was stored since its read',
     ['F17'],
-    edit(record, "[keyHas(key, 'modRevision', scheduleRevision)]", '[]'),
+    edit(keys, "[keyHas(key, 'modRevision', scheduleRevision)]", '[]'),
   ),
   operationMutant(
     'J37',
@@ -253,8 +259,8 @@ export const onceMutants: readonly Mutant[] = [
     ),
     edit(
       schedule,
-      '    if (isDone) {',
-      "    if (isDone) {\n      if (plan.type === 'store') this.#reportLosses(plan, position);",
+      '    return isDone ?',
+      "    if (isDone && plan.type === 'store') this.#reportLosses(plan, position);\n    return isDone ?",
     ),
   ),
 ];

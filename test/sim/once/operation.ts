@@ -52,6 +52,8 @@ class Operation {
   readonly #random: Prng;
   readonly #trace: Trace | undefined;
   readonly #isEtcd: boolean;
+  /** Each client first opens this many idle schedules. After 16, its jobs share one watch. */
+  readonly #idleCount: number;
   readonly #jobs: readonly (OperationChecks & { readonly catchUp: string | undefined })[];
   readonly #instances = new Map<string, Instance>();
   readonly #counts: Record<string, number> = {};
@@ -67,6 +69,7 @@ class Operation {
     this.#random = random;
     this.#trace = trace;
     this.#isEtcd = (seed & 1n) === 1n;
+    this.#idleCount = (seed & 2n) === 2n ? 16 : 0;
     this.#jobs = Array.from({ length: jobCount }, (_, index) =>
       Object.assign(new OperationChecks(`job${index}`, random.pick([1, 3])), {
         catchUp: random.pick([undefined, '3m']),
@@ -169,7 +172,9 @@ class Operation {
       const options = { cron: '* * * * *', attempts, catchUp, onError, ttl: '5s', timeout: never };
       return client.schedule(name, options, (job) => this.#job(instance, checks, job));
     };
-    await Promise.all(this.#jobs.map(open));
+    const openIdle = (_: unknown, index: number): Promise<unknown> =>
+      client.schedule(`idle${index}`, { cron: '@yearly', timeout: never }, () => {});
+    await Promise.all([...Array.from({ length: this.#idleCount }, openIdle), ...this.#jobs.map(open)]);
   }
 
   async #job(instance: Instance, checks: OperationChecks, job: JobContext): Promise<void> {

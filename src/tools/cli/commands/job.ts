@@ -1,65 +1,65 @@
 /**
- * The commands for one job, wherever it runs: `leasectl job …` and `leasectl unschedule`. The client library's
- * `JobControl` does the work. This file finds the job by its name, prints the results, and rewrites the library's error
- * messages so that they name flags instead of options.
+ * The commands that show and control jobs, wherever these run: `leasectl job …` and `leasectl unschedule`. The client
+ * library's `JobControl` does the work, and this file prints the results.
  *
  * A job is run either by instances, which are processes that have called `client.schedule`, or by calls of `once`. Each
  * run is for an occurrence. That is usually a moment of the job's cron expression, which the texts call a "time".
  */
-import { hostname } from 'node:os';
-import { hasCode, LeaseError } from '../../../client/errors.ts';
+import { explainAmbiguousLength } from '../../../client/lengths.ts';
 import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatIdentity } from '../../../client/listing/identity.ts';
-import { formatMissed, formatOccurrence, type JobInfo, runCells } from '../../../client/listing/job-status.ts';
-import type { JobRun } from '../../../client/listing/jobs.ts';
-import { JobControl, type JobDetails } from '../../../client/once/control.ts';
-import { toBytes } from '../../../client/values.ts';
+import { formatMissed, formatOccurrence, runCells } from '../../../client/listing/job-status.ts';
+import { parseTimeMs } from '../../../client/listing/jobs.ts';
+import type { JobDetails } from '../../../client/once/details.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
-import { type Command, type Context, requireOneArgument, suggestCommand } from '../context.ts';
+import type { Command, Context } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
-import { parsePeriodMs, switchFlag, valueFlag } from '../flags.ts';
+import { parsePeriodMs, valueFlag } from '../flags.ts';
+import {
+  type FoundJob,
+  findJob,
+  findJobs,
+  forEachConcurrently,
+  isRefusal,
+  namespaceFlag,
+  prefixFlag,
+  withFlagNames,
+} from '../job-selection.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
-import { readJobsShownAs, runTitles } from './jobs.ts';
+import { run } from './job-run.ts';
+import { runTitles } from './jobs.ts';
 
-interface FoundJob {
-  readonly control: JobControl;
-  /** The name as it was given, for messages. */
-  readonly quoted: string;
-  /** Whether it is run by instances. Only those take the request of `job run`. */
-  readonly hasInstances: boolean;
-}
-
-const namespaceFlag = valueFlag('namespace', '', 'The namespace of the job');
+const failuresShownMax = 10;
 
 const show: Command = {
   name: 'job show',
   usage: '<name>',
-  summary: "Show a job's expression, next time and pause, and its last runs with their errors",
-  about: `Takes the name as "leasectl jobs" shows it. A failed run is followed by the end of its error output. Times are in UTC.`,
+  summary: "Show a job's expression, next time and pause, its failed times, and its last runs with their errors",
+  about: `Takes the name as "leasectl jobs" shows it. A failed time is listed until a run for it succeeds. Times are in UTC.`,
   examples: ['job show shop/invoices'],
   flags: [namespaceFlag],
   prints: 'rows',
   async run(context) {
     const job = await findJob(context, 'job show');
     const details = await showJob(job);
-    const { status, cron = '', timeZone = '', next = '', pause, runs } = details;
+    const { status, cron = '', timeZone = '', next = '', pause, failures, runs } = details;
     const rows = runs.map((run) => runCells(run, formatDuration));
     context.output.rows({
       simple: () => {
-        const [title, ...lines] = alignColumns([runTitles, ...rows], { leftAligned: runTitles.length });
-        const history = runs.flatMap((run, index) => [lines[index], ...stderrLines(run)]);
+        const history = alignColumns([runTitles, ...rows], { leftAligned: runTitles.length });
         const summary = alignColumns(summaryRows(details, job), { leftAligned: 2 });
-        return [...summary, ...(runs.length > 0 ? ['', title, ...history] : [])].map((line) => `${line}\n`);
+        return [...summary, ...(runs.length > 0 ? ['', ...history] : [])].map((line) => `${line}\n`);
       },
       table: () => formatTable(['FIELD', 'VALUE'], summaryRows(details, job)) + formatTable(runTitles, rows),
       json: () => ({ ...details, runs: runs.map((run) => ({ ...run })) }),
       fields: (lines) => {
         lines.quoted('Status', status).quoted('Cron', cron).quoted('TimeZone', timeZone).quoted('Next', next);
         if (pause !== undefined) lines.quoted('PausedUntil', pause.until ?? '').quoted('Why', pause.why ?? '');
-        for (const { occurrence, attempt, result, error = '', stderr = '' } of runs) {
+        for (const occurrence of failures) lines.quoted('Failure', occurrence);
+        for (const { occurrence, attempt, result, error = '' } of runs) {
           lines.blankLine();
           lines.quoted('Occurrence', occurrence).plain('Attempt', attempt).quoted('Result', result);
-          lines.quoted('Error', error).quoted('Stderr', stderr);
+          lines.quoted('Error', error);
         }
       },
     });
@@ -71,28 +71,31 @@ const pause: Command = {
   usage: '<name>',
   summary: 'Let no further run of a job start, and raise no alert for it',
   about: `The pause holds for "schedule" and "once" on every host, and through deploys. A run in progress goes on. The times within
-the pause are not made up. See docs/develop/jobs.md.`,
-  examples: ['job pause report --for=2h --why=migration', 'job pause report  # until "job resume"'],
+the pause are not made up. With --prefix, a job that is already paused for longer stays so. See docs/develop/jobs.md.`,
+  examples: [
+    'job pause report --for=2h --why=migration',
+    'job pause report  # until "job resume"',
+    'job pause --prefix tenant/ --for=1h',
+  ],
   flags: [
-    valueFlag('for', '', 'Length of the pause, such as 2h, 3d or forever; by default until it is resumed'),
+    valueFlag('for', '', 'Length of the pause, such as 2h, 1d12h or forever; by default until it is resumed'),
     valueFlag('why', '', 'Text that "job show" prints'),
+    prefixFlag,
     namespaceFlag,
   ],
   async run(context) {
     const { values } = context;
-    const parsedMs = values.text('for') === 'forever' ? Number.POSITIVE_INFINITY : parsePeriodMs(values.text('for'));
-    // A text that is no duration counts as 0, and so is rejected.
-    const forMs = values.isGiven('for') ? (parsedMs ?? 0) : undefined;
-    if (forMs !== undefined && forMs <= 0) throw badArgs('--for must be a positive duration, such as 30m, 2h or 3d');
-    const job = await findJob(context, 'job pause');
-    await job.control.pause({ for: forMs, why: values.text('why') || undefined }).catch((error: unknown) => {
-      if (!hasCode(error, 'invalid_argument')) throw error;
-      // The library's advice on removing the end of a pause names its own option (client/once/control.ts).
-      throw generalError(escapeControls(error.message.replace(/for: Infinity$/, '--for=forever')));
+    const forMs = values.isGiven('for') ? parsePauseMs(values.text('for')) : undefined;
+    await reportOnEach(context, 'job pause', async (job) => {
+      // Someone may have paused one of many jobs for a reason of its own, and that pause must not end with the others.
+      const before = values.isGiven('prefix') ? (await showJob(job)).pause : undefined;
+      const isPausedLonger = before !== undefined && endOf(before) >= Date.now() + (forMs ?? Number.POSITIVE_INFINITY);
+      if (!isPausedLonger) await job.control.pause({ for: forMs, why: values.text('why') || undefined });
+      const { pause: stored, runs } = await showJob(job);
+      const running = runs[0]?.result === 'running' ? `; the run on ${formatIdentity(runs[0])} goes on` : '';
+      const until = shorten(stored?.until) ?? 'it is resumed';
+      return `${job.quoted} ${isPausedLonger ? 'was already' : 'is'} paused until ${until}${running}`;
     });
-    const { pause: stored, runs } = await showJob(job);
-    const running = runs[0]?.result === 'running' ? `; the run on ${formatIdentity(runs[0])} goes on` : '';
-    context.sink.out(`${job.quoted} is paused until ${shorten(stored?.until) ?? 'it is resumed'}${running}\n`);
   },
 };
 
@@ -101,91 +104,62 @@ const resume: Command = {
   usage: '<name>',
   summary: 'End the pause of a job',
   about: 'The job runs again at its next time. To make up a time within the pause, use "leasectl job run".',
-  examples: ['job resume report'],
-  flags: [namespaceFlag],
+  examples: ['job resume report', 'job resume --prefix tenant/'],
+  flags: [prefixFlag, namespaceFlag],
   async run(context) {
-    const job = await findJob(context, 'job resume');
-    const outcome = (await job.control.resume()) ? 'is resumed' : 'is not paused';
-    const next = shorten((await job.control.show())?.next);
-    context.sink.out(`${job.quoted} ${outcome}${next === undefined ? '' : `; its next time is ${next}`}\n`);
-  },
-};
-
-const run: Command = {
-  name: 'job run',
-  usage: '<name>',
-  summary: 'Have one instance of a schedule run it now, and wait for the result',
-  about: `Runs the job for its latest time, or the one in --at, even during a pause. It waits for a run in progress first. It fails
-if the job does, or if no instance takes it within 15 s. For a job of "once", which has no instance, call that with
---occurrence=TIME and --retry. See docs/develop/jobs.md.`,
-  examples: ['job run report', 'job run report --at=2027-01-07T02:30:00Z --force'],
-  flags: [
-    valueFlag('at', '', "A past time of the job's expression, with its offset; by default the latest"),
-    switchFlag('force', 'Run it even if the time has succeeded or may have, or is no time of the expression'),
-    namespaceFlag,
-  ],
-  handlesInterrupt: true,
-  async run(context) {
-    const { values, interrupted: signal } = context;
-    const { control, quoted } = await findJob(context, 'job run');
-    const options = { at: values.isGiven('at') ? values.text('at') : undefined, force: values.isOn('force'), signal };
-    const { occurrence, duration, ...runner } = await control.run(options).catch((error: unknown) => {
-      if (hasCode(error, 'cancelled')) throw generalError('context canceled; a run that has started goes on');
-      if (!(error instanceof LeaseError) || error.retryable) throw error;
-      const output = error.code === 'job_failed' && error.cause !== undefined ? stderrLines(error.cause as JobRun) : [];
-      throw generalError([escapeControls(error.message.replace(/use force$/, 'add --force')), ...output].join('\n'));
+    await reportOnEach(context, 'job resume', async (job) => {
+      const outcome = `${job.quoted} ${(await job.control.resume()) ? 'is resumed' : 'is not paused'}`;
+      const next = (await job.control.show())?.next;
+      if (next === undefined) return outcome;
+      return `${outcome}; ${Date.parse(next) > Date.now() ? 'its next time is' : 'it has been due since'} ${shorten(next)}`;
     });
-    const details = duration === undefined ? '' : ` on ${formatIdentity(runner)}, in ${formatDuration(duration)}`;
-    context.sink.out(`${quoted} succeeded for ${shorten(occurrence)}${details}\n`);
   },
 };
 
 const unschedule: Command = {
   name: 'unschedule',
   usage: '<name>',
-  summary: 'Stop expecting a job that was removed, so that it raises no alert',
+  summary: 'Stop expecting a job that was removed, so that it leaves the list and raises no alert',
   about: `Takes the name as "leasectl jobs" shows it. The job's last runs are kept, and a pause ends. An instance that still has the
-schedule keeps running it, and the cluster then expects it again. See docs/develop/jobs.md.`,
+schedule keeps running it, and lists it again at once. See docs/develop/jobs.md.`,
   examples: ['unschedule shop/invoices'],
   flags: [namespaceFlag],
   noAbbreviation: true,
   async run(context) {
-    const { control, quoted } = await findJob(context, 'unschedule', { withSchedule: true });
+    const { control, quoted } = await findJob(context, 'unschedule', { isListed: true });
     await control.unschedule();
-    context.sink.out(`${quoted} is no longer expected to run\n`);
+    context.sink.out(`${quoted} is no longer expected to run, unless an instance still has it\n`);
   },
 };
 
 export const jobCommands: readonly Command[] = [show, pause, resume, run, unschedule];
 
-/**
- * Finds the job that the argument names: in the caller's namespace or, failing that, as a name that includes its
- * namespace. Names are compared as `leasectl jobs` prints them, with control characters escaped. With
- * `withSchedule`, a job that has only runs and no schedule is not found.
- */
-async function findJob(context: Context, command: string, { withSchedule = false } = {}): Promise<FoundJob> {
-  const name = requireOneArgument(context, `${command} needs the name of a job, as in: leasectl ${command} nightly`);
-  const all = (await readJobsShownAs(context, name)).filter(({ schedule }) => !withSchedule || schedule);
-  const shownAs = (text: string): readonly JobInfo[] =>
-    all.filter((each) => escapeControls(each.namespace + each.name) === escapeControls(text));
-  const inNamespace = shownAs(context.values.text('namespace') + name);
-  const matches = inNamespace.length > 0 ? inNamespace : shownAs(name);
-  // "a/" with "b/c" and "a/b/" with "c" are shown alike. Then --namespace selects one.
-  const ofExactNamespace = matches.filter(({ namespace }) => namespace === context.values.text('namespace'));
-  const [job, other] = context.values.isGiven('namespace') && ofExactNamespace.length > 0 ? ofExactNamespace : matches;
-  const quoted = escapeControls(JSON.stringify(name));
-  if (job === undefined) {
-    const namespace = escapeControls(context.values.text('namespace'));
-    const lacksSlash = context.values.isGiven('namespace') && /[^/]$/.test(namespace);
-    const list = escapeControls(suggestCommand(context, 'jobs'));
-    const hint = lacksSlash ? `did you mean --namespace=${namespace}/?` : `see ${list}`;
-    throw generalError(`no job named ${quoted} has a schedule${withSchedule ? '' : ' or a run'}; ${hint}`);
-  }
-  if (other !== undefined) throw badArgs(`several namespaces have a job that is shown as ${quoted}; give --namespace`);
-  const clientContext = { ...(await context.client()).clientContext, namespace: toBytes(job.namespace) };
-  const control = new JobControl(clientContext, job.name, formatIdentity({ host: hostname(), pid: process.pid }));
-  // Only instances record their `attempts` option in the schedule.
-  return { control, quoted, hasInstances: job.schedule?.attempts !== undefined };
+function parsePauseMs(text: string): number {
+  const ms = text === 'forever' ? Number.POSITIVE_INFINITY : parsePeriodMs(text);
+  if (ms !== undefined && ms > 0) return ms;
+  const ambiguity = explainAmbiguousLength(text);
+  throw badArgs(`--for must be a positive duration, such as 30m, 2h or 3d${ambiguity ? `; ${ambiguity}` : ''}`);
+}
+
+function endOf({ until }: NonNullable<JobDetails['pause']>): number {
+  return until === undefined ? Number.POSITIVE_INFINITY : Date.parse(until);
+}
+
+/** Acts on the job or jobs that the command names, and prints the line that `act` returns for each. */
+async function reportOnEach(context: Context, command: string, act: (job: FoundJob) => Promise<string>): Promise<void> {
+  const jobs = await findJobs(context, command);
+  const refusals: string[] = [];
+  await forEachConcurrently(jobs, async (job) => {
+    try {
+      context.sink.out(`${await act(job)}\n`);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      refusals.push(withFlagNames(error));
+    }
+  });
+  if (refusals.length === 0) return;
+  const summary = jobs.length > 1 ? [`${refusals.length} of ${jobs.length} jobs are unchanged:`] : [];
+  throw generalError([...summary, ...refusals].join('\n'));
 }
 
 async function showJob({ control, quoted }: FoundJob): Promise<JobDetails> {
@@ -194,26 +168,42 @@ async function showJob({ control, quoted }: FoundJob): Promise<JobDetails> {
   return details;
 }
 
-function summaryRows(details: JobDetails, { hasInstances }: FoundJob): readonly (readonly string[])[] {
-  const { status, failed, cron, timeZone, next, pause, missed } = details;
-  const time = formatOccurrence(failed);
-  const remedy = hasInstances ? `use "job run" with --at=${time}` : `call "once" with --occurrence=${time} --retry`;
+function summaryRows(details: JobDetails, job: FoundJob): readonly (readonly string[])[] {
+  const { status, cron, timeZone, next, pause, missed } = details;
   const why = pause?.why === undefined ? '' : `: ${pause.why}`;
   const until = shorten(pause?.until) ?? 'it is resumed';
   const rows = {
-    status,
-    failed: failed && `${time}; to repeat it, ${remedy}`,
+    status: job.info.isRemoved && status === 'ok' ? 'unscheduled' : status,
+    failed: describeFailures(details, job),
     paused: pause && `from ${shorten(pause.from)} until ${until}, by ${pause.by}${why}`,
     expression: cron && `${cron} in ${timeZone}`,
     next: shorten(next),
     'given up': missed && formatMissed({ ...missed, fromMs: Date.parse(missed.from), toMs: Date.parse(missed.to) }),
   };
-  return Object.entries(rows).flatMap(([label, text]) => (text === undefined ? [] : [[label, escapeControls(text)]]));
+  return Object.entries(rows).flatMap(([label, lines = []]) =>
+    [lines].flat().map((line, index) => [index === 0 ? label : '', escapeControls(line)]),
+  );
 }
 
-function stderrLines({ stderr }: JobRun): readonly string[] {
-  const lines = stderr?.trimEnd().split(/\r?\n/) ?? [];
-  return lines.map((line) => `  | ${escapeControls(line.replaceAll('\t', '  '))}`);
+/** A line for each of the latest failed occurrences, and how to repeat them. */
+function describeFailures({ failures, failed }: JobDetails, { info }: FoundJob): readonly string[] {
+  // A forced run may have failed after a success. It gives the job its status, although it needs no repetition.
+  const all = (failures.length === 0 && failed !== undefined ? [failed] : failures).map((each) =>
+    formatOccurrence(each),
+  );
+  const [latest] = all;
+  if (latest === undefined) return [];
+  // Only instances record their `attempts` option in the schedule, and only they take the request of `job run`.
+  const oldestTime = info.schedule?.attempts && all.findLast((each) => parseTimeMs(each) !== undefined);
+  if (all.length === 1) {
+    const remedy = oldestTime ? `use "job run" with --at=${latest}` : `call "once" with --occurrence=${latest} --retry`;
+    return [`${latest}; to repeat it, ${remedy}`];
+  }
+  const more = all.length > failuresShownMax ? [`and more, which -w json lists, such as ${all.at(-1)}`] : [];
+  const remedy = oldestTime
+    ? `use "job run" with --failed --since=${oldestTime}`
+    : 'call "once" with each as --occurrence, and with --retry';
+  return [...all.slice(0, failuresShownMax), ...more, `to repeat them, ${remedy}`];
 }
 
 /** Removes the milliseconds from an ISO time. */

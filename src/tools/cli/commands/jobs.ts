@@ -99,7 +99,7 @@ leader, it shows one member's local copy. See docs/develop/jobs.md.`,
   },
 };
 
-async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
+export async function readJobs(context: Context, prefix: string, isLocal: boolean): Promise<Listing> {
   const scan = new JobScan(await openKeySource(context, isLocal));
   const namespace = context.values.text('namespace');
   try {

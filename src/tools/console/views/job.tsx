@@ -37,7 +37,7 @@ export function JobView({ route: { namespace, name }, status }: ViewProps): JSX.
     <>
       <Section isMain title={shownName(namespace + name)} reading={survey} note={note} controls={actions}>
         {job === undefined ? (
-          <p class="empty">This job has neither a schedule nor a run.</p>
+          <p class="empty">This job was removed, or has neither a schedule nor a run.</p>
         ) : (
           <JobFacts {...{ job, nowMs }} />
         )}
@@ -80,7 +80,7 @@ function JobFacts({ job, nowMs }: Props): JSX.Element {
 function Runs({ job, nowMs }: Props): JSX.Element {
   const scale = scaleRuns(job, nowMs);
   const toRow = (run: JobRun): Row => {
-    const { occurrence, attempt, result, error, stderr, startedAt, token } = run;
+    const { occurrence, attempt, result, error, startedAt, token } = run;
     const tookMs = lengthMs(run, nowMs);
     return {
       key: `${token} ${occurrence} ${attempt}`,
@@ -88,7 +88,7 @@ function Runs({ job, nowMs }: Props): JSX.Element {
         `${formatOccurrence(occurrence)}${attempt > 1 ? ` (attempt ${attempt})` : ''}`,
         <>
           <Badge state={result} />
-          {(error ?? stderr) !== undefined && <pre>{[error, stderr?.trimEnd()].filter(Boolean).join('\n')}</pre>}
+          {error !== undefined && <pre>{error}</pre>}
         </>,
         <time>{formatTime(startedAt)}</time>,
         tookMs !== undefined && (

@@ -117,7 +117,7 @@ test('a job that came back too late shows what it missed', async () => {
 test("an operator pauses, runs and removes a service's job, and each act leaves one audit line", async () => {
   await using service = connect('service/');
   let runs = 0;
-  const job = () => ++runs === 1 && Promise.reject(Object.assign(new Error('disk full'), { stderr: 'write failed\n' }));
+  const job = () => ++runs === 1 && Promise.reject(new Error('disk full'));
   const schedule = await service.schedule('report', { cron: '@yearly', onError: () => {} }, job);
   const year = new Date().getUTCFullYear();
   const ctl = (verb, flags = '') => leasectl(`job ${verb} service/report ${flags}`.trim());
@@ -128,14 +128,14 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
   expect((await rows('jobs service/'))[0][1]).toBe('paused');
   expect(await ctl('run')).toMatchObject({
     code: 1,
-    err: expect.stringMatching(/: disk full\n {2}\| write failed\n$/),
+    err: expect.stringMatching(/: disk full\n$/),
   });
   expect((await ctl('show')).out).toContain(`use "job run" with --at=${year}-01-01T00:00:00Z\n`);
   expect((await ctl('run')).out).toContain(`succeeded for ${year}-01-01T00:00:00Z on `);
   expect(await ctl('run')).toMatchObject({ code: 1, err: expect.stringMatching(/already succeeded.*add --force/) });
   expect([(await ctl('run', '--force')).code, runs]).toEqual([0, 3]);
   expect((await ctl('show')).out).toMatch(
-    /^status +paused\npaused +from .*: migration\nexpression +@yearly in UTC\nnext .*\n\nOCCURRENCE.*\n.*attempt 3.*\n.*\n.*disk full\n {2}\| write failed\n$/,
+    /^status +paused\npaused +from .*: migration\nexpression +@yearly in UTC\nnext .*\n\nOCCURRENCE.*\n.*attempt 3.*\n.*\n.*disk full\n$/,
   );
   expect(JSON.parse((await ctl('show', '-w json')).out)).toMatchObject({ status: 'paused', runs: { length: 3 } });
   for (const format of ['table', 'fields']) expect((await ctl('show', `-w ${format}`)).out).toContain('disk full');
@@ -144,6 +144,10 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
   expect((await ctl('pause', '--for=forever')).out).toContain('until it is resumed');
   await schedule.close();
   await leasectl('unschedule service/report');
+  expect([await names('jobs service/'), (await ctl('show')).out]).toEqual([
+    [],
+    expect.stringMatching(/^status +unscheduled/),
+  ]);
   expect((await ctl('run')).err).toContain('has no schedule');
   expect((await leasectl('job pause raport')).err).toContain('no job named "raport"');
   await service.delete({ prefix: 'once:' });
@@ -182,6 +186,66 @@ test('the list, job show and doctor name a failed time that a backfill has follo
   await night.delete({ prefix: 'once:' });
 });
 
+test('one command pauses, resumes or repeats all jobs with a prefix, and can be repeated', async () => {
+  await using service = connect('many/');
+  const [runs, broken] = [[], new Set(['tenant/1', 'tenant/2', 'other'])];
+  const open = (name) =>
+    service.schedule(name, { cron: '@yearly', onError: () => {} }, ({ occurrence }) => {
+      if (broken.has(name)) throw new Error('bad deploy');
+      runs.push(`${name} ${occurrence.slice(0, 4)}`);
+    });
+  const schedules = await Promise.all(['tenant/1', 'tenant/2', 'tenant/3', 'other'].map(open));
+  const ctl = (line) => leasectl(`job ${line} --prefix many/tenant/`);
+  const lines = ({ out }) => out.trim().split('\n');
+  for (const year of [2020, 2022, 2023]) await leasectl(`job run --prefix many/ --at=${year}-01-01T01:00+01`);
+  expect(runs.splice(0)).toEqual(['tenant/3 2020', 'tenant/3 2022', 'tenant/3 2023']);
+  expect((await leasectl('job show many/tenant/1')).out).toMatch(
+    /\nfailed +2023-\S+\n +2022-\S+\n +2020-\S+\n +to repeat them, use "job run" with --failed --since=2020-01-01T00:00:00Z\n/,
+  );
+
+  await leasectl('job pause many/tenant/3 --why=unpaid');
+  expect(lines(await ctl('pause --for=1d12h')).sort()).toEqual([
+    expect.stringMatching(/^"many\/tenant\/1" is paused until 20/),
+    expect.stringMatching(/^"many\/tenant\/2" is paused until 20/),
+    '"many/tenant/3" was already paused until it is resumed',
+  ]);
+  expect(await ctl('pause')).toMatchObject({ code: 1, err: expect.stringContaining('2 of 3 jobs are unchanged') });
+  expect(lines(await ctl('resume'))).toEqual(Array(3).fill(expect.stringContaining('is resumed')));
+
+  broken.delete('tenant/1');
+  const repeat = () => ctl('run --failed --since=2021-06-01T00:00Z');
+  const first = await repeat();
+  expect([first.code, lines(first)[0], lines(first)[4].slice(0, 5)]).toEqual([1, 'running 4 times of 2 jobs', '[4/4]']);
+  expect(first.err).toContain('2 of 4 times did not succeed');
+  broken.clear();
+  expect(await repeat()).toMatchObject({ code: 0, out: expect.stringMatching(/\n2 succeeded\n$/) });
+  expect(await repeat()).toMatchObject({ code: 0, out: expect.stringContaining('no time has failed') });
+  expect((await ctl('run --failed --since=1w')).out).toContain('no time has failed');
+  expect(runs).toEqual(['tenant/1 2022', 'tenant/1 2023', 'tenant/2 2022', 'tenant/2 2023']);
+  await Promise.all(schedules.map((each) => each.close()));
+  await service.delete({ prefix: 'once:' });
+});
+
+test.each([
+  ['job run a --failed', '--failed and --since need each other'],
+  ['job run a --failed --since=1h --force', 'omit --at and --force'],
+  ['job run a --failed --since=2mo', 'give days, such as 30d'],
+  ['job run --prefix a --at=2027-01-03T02:30', 'has no offset'],
+  ['job pause a --prefix a', 'give either a name or a prefix'],
+  ['job pause a --for=1:30', 'write 1h30m or 1m30s'],
+  ['job resume --prefix none/', 'no job has a name that begins with "none/"'],
+])('%s is refused', async (line, text) => {
+  expect(await leasectl(line)).toMatchObject({ out: '', err: expect.stringContaining(text) });
+});
+
+test('job resume does not call a time that is past the next one', async () => {
+  await using old = connect('old/');
+  await abandon(old, 'a');
+  await leasectl('job pause old/a');
+  expect((await leasectl('job resume old/a')).out).toContain('; it has been due since 2021-01-01T00:00:00Z');
+  await leasectl('unschedule old/a');
+});
+
 test.each([
   ['job list', 'jobs'],
   ['job unschedule a', 'unschedule'],
@@ -214,4 +278,14 @@ test('a user sees the jobs that it may read, and no others', async () => {
   await expect(app.schedule('other', { cron: '@daily' }, () => {})).rejects.toThrow(
     'access to the prefix "once:other"',
   );
+});
+
+test('a user who may read only its own jobs has many schedules, and an operator reaches each', async () => {
+  await leasectl('role grant-permission app readwrite once:own --prefix --user=root:secret');
+  await using app = new Client({ endpoints: host.cluster.endpoints, auth: { user: 'app', password: 'secret' } });
+  const errors = [];
+  const options = { cron: '@yearly', onError: (error) => errors.push(error) };
+  await Promise.all(Array.from({ length: 20 }, (_, n) => app.schedule(`own${n}`, options, () => {})));
+  expect((await leasectl('job run --prefix own --user=app:secret')).out).toMatch(/\n20 succeeded\n$/);
+  expect(errors).toEqual([]);
 });
