@@ -48,10 +48,10 @@ test('counts the jobs of all namespaces by status, without any instance', async 
   expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0, paused: 1 });
   await cluster.until(cluster.client().job('new').unschedule());
   expect(await scrape()).toEqual({ ok: 1, failed: 2, overdue: 0, missed: 0, paused: 0 });
-  // The failure of a job that was removed ends at once.
+  // A job that was removed is no longer counted.
   time.aheadMs = 0;
   await cluster.until(cluster.client({ namespace: 'shöp-' }).job('a/failing').unschedule());
-  expect(await scrape()).toMatchObject({ ok: 1, failed: 2 });
+  expect(await scrape()).toMatchObject({ ok: 0, failed: 2 });
 });
 
 test('a job that has failed counts as failed during its next run, so that its alert can fire', async () => {
