@@ -96,7 +96,7 @@ export const onceMutants: readonly Mutant[] = [
     edit(
       'src/client/once/start.ts',
       'lockOptions },\n      jobLockName(name),',
-      'lockOptions },\n      jobLockName(name) + request.occurrence.name,',
+      'lockOptions },\n      jobLockName(name) + start.request.occurrence.name,',
     ),
   ),
   mutant(
