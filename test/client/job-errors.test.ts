@@ -1,4 +1,4 @@
-/** What a job's record keeps of an error. Everyone who may read the job sees that, and so does a backup. */
+/** What the cluster keeps of a job's error. Everyone who may read the job sees that, and so does a backup. */
 import { execFile, execFileSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
@@ -12,6 +12,7 @@ const errors = {
   callback: () => new Promise((resolve) => execFile(process.execPath, script('process.exit(5)'), resolve)),
   killed: () => thrownBy(() => promisify(execFile)(process.execPath, script('setInterval(Date, 9)'), { timeout: 500 })),
   missing: () => thrownBy(() => promisify(execFile)('no-such-program', ['secret'])),
+  quoted: async () => new Error(`backup: ${(await errors.promise()).message}`),
   other: () => Object.assign(new Error('disk full'), { stderr: 'secret' }),
   coded: () => Object.assign(new Error('duplicate key'), { code: 11000 }),
 };
@@ -22,6 +23,7 @@ test.each([
   ['callback', 'exit status 5'],
   ['killed', 'a command failed: SIGTERM'],
   ['missing', 'a command failed: ENOENT'],
+  ['quoted', 'backup: a command failed'],
   ['other', 'disk full'],
   ['coded', 'duplicate key'],
 ])("the error %s is recorded as %s, without a command's output or arguments", async (kind, expected) => {
@@ -30,6 +32,15 @@ test.each([
     await expect(other.once('a', { occurrence: 'x' }, () => Promise.reject(error))).rejects.toBe(error);
     expect((await other.job('a').show()).runs[0].error).toBe(expected);
     expect((await other.get('once:a:last')).text).not.toContain('secret');
+  });
+});
+
+test("a partition's last error has no output of a command either", async () => {
+  const error = await errors.promise();
+  await scheduled(async ({ other, wait }) => {
+    await using _ = await other.partitions('p', { count: 1, onError() {} }, () => Promise.reject(error));
+    await wait(30_000);
+    expect((await other.listPartitions())[0].instances[0].error).toBe('exit status 3');
   });
 });
 

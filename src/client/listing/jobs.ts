@@ -22,6 +22,7 @@
 
 import { jobKeyPrefix } from '../../proto/coordination-key.ts';
 import { escapeSlashes } from './escape.ts';
+import { failedCommandText, withoutCommand } from './stored-error.ts';
 import { decodeUtf8 } from './text.ts';
 
 /** One run of a job. */
@@ -171,8 +172,6 @@ export interface ScheduleValue {
 export const noSchedule: ScheduleValue = { scheduled: undefined, pauses: [], request: undefined };
 
 export const earlierRunsMax = 4;
-/** The `error` of a run whose command has failed without an exit status. */
-export const failedCommandText = 'a command failed';
 /** A lock's keys have a slash after the name, so even the job `backup:last` has no key like the record of `backup`. */
 const recordSuffix = ':last';
 /** No escaped name contains `%s`, so this key cannot be mistaken for another job's. */
@@ -274,8 +273,7 @@ type StoredRun = Omit<JobRun, 'token'> & { readonly token: string; readonly stde
  */
 function withoutErrorOutput({ error, stderr }: StoredRun): string | undefined {
   if (error === undefined) return undefined;
-  const mayHaveOutput = error.startsWith('Command failed') || (stderr !== undefined && error.includes('\n'));
-  return mayHaveOutput ? failedCommandText : error;
+  return stderr !== undefined && error.includes('\n') ? failedCommandText : withoutCommand(error);
 }
 
 function isRun(run: Readonly<Record<string, unknown>>): boolean {

@@ -16,7 +16,8 @@ import type { ClientContext } from '../context.ts';
 import { channels, type JobRunMessage, type JobTraceMessage, trace, traces } from '../diagnostics.ts';
 import { hasCode, LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
-import { decodeJobRecord, failedCommandText, type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
+import { decodeJobRecord, type JobRecord, type JobRun, jobLockName } from '../listing/jobs.ts';
+import { describeForStorage } from '../listing/stored-error.ts';
 import { enclosingScopes, runInScopes } from '../lock/callback-scope.ts';
 import { type Held, lostDuringCallbackError } from '../lock/held.ts';
 import { isDirectlyUnder, queueRange } from '../lock/queue-txns.ts';
@@ -54,7 +55,6 @@ type WriteResult = 'written' | 'refused' | Error;
 
 /** The error of a run that outlasts the `grace` of `Schedule.close`. requested-run.ts finds it in the record. */
 export const stoppedText = 'the run was stopped, because its schedule was closed';
-const errorLengthMax = 200;
 
 export class StartedRun {
   readonly #context: ClientContext;
@@ -195,7 +195,7 @@ function finishedRun(started: JobRun, { outcome, loss, stopReason, duration }: J
   const result = loss !== undefined ? 'lost' : outcome.status === 'rejected' ? 'failed' : 'succeeded';
   const thrown: unknown = outcome.status === 'rejected' ? outcome.reason : undefined;
   // A loss or a stop aborts the job's signal, so it says more than the error that the job throws in response.
-  const error = result === 'succeeded' ? undefined : describeError(loss ?? stopReason ?? thrown);
+  const error = result === 'succeeded' ? undefined : describeForStorage(loss ?? stopReason ?? thrown);
   return { ...started, result, error, duration };
 }
 
@@ -227,28 +227,4 @@ function withStop(lock: Held, stop: AbortSignal): AbortSignal {
   });
   checkOnRead(either.signal, () => lock.held());
   return either.signal;
-}
-
-/** A job may throw anything, even a value that cannot be converted to text. */
-function describeError(error: unknown): string {
-  try {
-    const fields: ErrorFields = Object(error);
-    return (describeCommandError(fields) ?? String(fields['message'] ?? error)).slice(0, errorLengthMax);
-  } catch {
-    return 'an object was thrown';
-  }
-}
-
-type ErrorFields = Readonly<Record<string, unknown>>;
-
-/**
- * The errors of `child_process`, execa and zx have the command's arguments and error output in their message. Either
- * may have a password, and everyone who may read the job would see it. So only how the command ended is recorded.
- */
-function describeCommandError({ stderr, killed, exitCode, status, code, signal }: ErrorFields): string | undefined {
-  if (stderr === undefined && killed === undefined) return undefined;
-  const exitStatus = [exitCode, status, code].find(Number.isInteger);
-  if (exitStatus !== undefined) return `exit status ${exitStatus}`;
-  const cause = [code, signal].find((each) => typeof each === 'string');
-  return cause && `${failedCommandText}: ${cause}`;
 }

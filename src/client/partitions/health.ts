@@ -2,10 +2,11 @@
  * What an instance knows about its own fitness for work, which it tells the group in its key. It outlasts a lease.
  * Invariants: V20 (a faulty instance costs at most its share).
  */
-import { inspect } from 'node:util';
+
 import type { Clock } from '../clock.ts';
 import type { Identity } from '../listing/identity.ts';
 import { type InstanceState, latestFailures } from '../listing/partition-keys.ts';
+import { describeForStorage } from '../listing/stored-error.ts';
 
 /** A partition is failing after this many consecutive failures. Fewer are not worth a move. */
 const failuresMin = 3;
@@ -47,7 +48,7 @@ export class Health {
     const nowMs = this.#clock.monotonicMs();
     this.hasFailed = true;
     this.#failures.set(partition, { times, untilMs: nowMs + failureMemoryMs });
-    this.#error = describe(error);
+    this.#error = describeForStorage(error);
     // A partition that was failing before it came here says nothing about this instance.
     if (times > failuresMin) return;
     this.#causes.add(partition);
@@ -76,8 +77,4 @@ export class Health {
       error: isAvoided || this.#failures.size > 0 ? this.#error : undefined,
     };
   }
-}
-
-export function describe(error: unknown): string {
-  return Error.isError(error) ? error.message : inspect(error);
 }

@@ -9,6 +9,7 @@
  *
  * Invariants: V19 (all partitions are owned, in equal shares).
  */
+import { inspect } from 'node:util';
 import { onAbort, withAnySignal } from '../abort.ts';
 import { retryBackoffMs } from '../backoff.ts';
 import { closedError, hasCode, withFlags, wrapError } from '../errors.ts';
@@ -21,7 +22,7 @@ import { Wait, type WaitOptions, waitToOpen } from '../lock/wait.ts';
 import { repeatInBackground } from '../repeat.ts';
 import { warn } from '../warnings.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
-import { describe, Health } from './health.ts';
+import { Health } from './health.ts';
 import { countConflictError, deniedError, instanceKey, joinTxn } from './layout.ts';
 import { type InstanceParts, Membership, type ShareListener } from './membership.ts';
 import { Newcomers } from './newcomers.ts';
@@ -189,4 +190,8 @@ export class Partitions implements AsyncDisposable {
       warn(`${source}: ${describe(error)}; onError threw ${describe(thrown)}`),
     );
   }
+}
+
+function describe(error: unknown): string {
+  return Error.isError(error) ? error.message : inspect(error);
 }
