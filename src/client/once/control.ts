@@ -49,7 +49,7 @@ export interface RunOptions {
 
 /** Ended pauses add up while no instance runs that would remove them. Only this many of the latest are kept. */
 const pausesMax = 20;
-const shownFailuresMax = 100;
+export const shownFailuresMax = 100;
 /** About 300 years. */
 const pauseMsMax = 1e13;
 
@@ -69,7 +69,9 @@ export class JobControl {
     const state = await this.#job.read(settings);
     if (!exists(state)) return undefined;
     const failures = await this.#listFailures(state, { countMax: shownFailuresMax }, settings);
-    return { ...summarize(this.#job.infoOf(state), state.nowMs), failures };
+    const forgottenMs = state.record?.past?.forgottenMs;
+    const forgotten = forgottenMs === undefined ? undefined : iso(forgottenMs);
+    return { ...summarize(this.#job.infoOf(state), state.nowMs), failures, forgotten };
   }
 
   /**
@@ -82,7 +84,11 @@ export class JobControl {
   ): Promise<{ readonly failures: readonly string[]; readonly forgotten: string | undefined }> {
     const state = await this.#job.read(settings);
     const sinceMs = since.kind === 'time' ? since.timeMs : state.nowMs - since.lengthMs;
-    const forgottenMs = state.record?.past?.forgottenMs;
+    if (sinceMs > state.nowMs)
+      throw invalidArgument(`${iso(sinceMs)} lies in the future; it is now ${iso(state.nowMs)}`);
+    {
+      const forgottenMs = state.record?.past?.forgottenMs;
+    }
     const forgotten = forgottenMs !== undefined && forgottenMs >= sinceMs ? iso(forgottenMs) : undefined;
     return { failures: await this.#listFailures(state, { sinceMs }, settings), forgotten };
   }
@@ -96,7 +102,7 @@ export class JobControl {
     const forMs = length === Number.POSITIVE_INFINITY ? undefined : Math.ceil(durationMs(length, 'for'));
     if (forMs === 0 || (forMs ?? 0) > pauseMsMax) {
       throw invalidArgument(
-        "the length of a pause must be a duration such as '2h'; omit it for a pause without an end",
+        'the length of a pause must be above 0 and below 300 years; omit it for a pause without an end',
       );
     }
     await this.#changePauses('job pause', options, ({ pauses, nowMs }) => {

@@ -39,6 +39,8 @@ export interface JobSummary {
 export interface JobDetails extends JobSummary {
   /** The occurrences that have failed or crashed, and have not succeeded since: the latest 100, latest first. */
   readonly failures: readonly string[];
+  /** The record keeps 50 changes between success and failure. It has no results up to this time, if any. */
+  readonly forgotten: string | undefined;
 }
 
 /** Options of `client.listJobs`. */

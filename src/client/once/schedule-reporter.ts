@@ -23,7 +23,7 @@ export class ScheduleReporter {
   reportMissed(missed: MissedTimes): void {
     const cause = missed.isUnknown
       ? 'the cluster was recovered from older data; find out, and use "leasectl job run" if need be'
-      : 'no instance was able to use the cluster, or an earlier run had not ended; to make up such runs, give a longer catchUp';
+      : 'no instance was able to use the cluster, an earlier run had not ended, or a pause began before the run; to make up such runs, give a longer catchUp';
     const error = new LeaseError('timeout', `${this.#request.subject} ${formatMissed(missed)}: ${cause}`);
     this.#reportOnce(error, {
       kind: missed.isUnknown ? 'unknown' : 'missed',

@@ -125,7 +125,7 @@ export const onceMutants: readonly Mutant[] = [
   scheduleMutant(
     'J15',
     'a missed time is skipped without a record',
-    ['V18'],
+    ['V18', 'F14'],
     edit(plan, 'missedBetween(cron, afterMs,', 'missedBetween(cron, dueMs,'),
   ),
   scheduleMutant(
@@ -215,7 +215,7 @@ export const onceMutants: readonly Mutant[] = [
   operationMutant(
     'J34',
     'the times within a pause are made up',
-    ['F17'],
+    ['F17', 'V18'],
     edit('src/client/once/pauses.ts', 'return positionMs;', 'return afterMs;'),
   ),
   operationMutant(

@@ -22,6 +22,8 @@ import {
 interface Runs {
   readonly job: FoundJob;
   readonly times: readonly (string | undefined)[];
+  /** With `--failed`: the job's times up to this one may have failed too, but its record no longer tells. */
+  readonly forgotten?: string | undefined;
 }
 
 export const run: Command = {
@@ -59,7 +61,11 @@ and --retry. See docs/develop/jobs.md.`,
       if (values.isGiven('prefix')) return await runAll(context, runs);
       context.sink.out(`${await runOne(context, jobs[0] as FoundJob, at)}\n`);
     } catch (error) {
-      if (hasCode(error, 'cancelled')) throw generalError('context canceled; a run that has started goes on');
+      if (hasCode(error, 'cancelled'))
+        throw generalError( {
+          `context canceled; a run that has started goes on${since ? '; repeat the command for the rest' : ''}`,
+        );
+}
       throw isRefusal(error) ? generalError(withFlagNames(error)) : error;
     }
   },
@@ -80,11 +86,7 @@ function parseSince(values: FlagValues): TimeOrLength | undefined {
 async function findFailures(context: Context, jobs: readonly FoundJob[], since: TimeOrLength): Promise<Runs[]> {
   return await forEachConcurrently(jobs, async (job) => {
     const { failures, forgotten } = await job.control.failuresSince(since, { signal: context.interrupted });
-    if (forgotten !== undefined) {
-      const remedy = 'to repeat one, give it as --at, with --force';
-      context.sink.err(`${job.quoted} has forgotten its results up to ${formatOccurrence(forgotten)}; ${remedy}\n`);
-    }
-    return { job, times: failures.toReversed() };
+    return { job, times: failures.toReversed(), forgotten };
   });
 }
 
@@ -103,7 +105,13 @@ async function runAll(context: Context, all: readonly Runs[]): Promise<void> {
   const { sink } = context;
   const wanted = all.filter(({ times }) => times.length > 0);
   const total = wanted.reduce((sum, { times }) => sum + times.length, 0);
-  if (total === 0) return sink.out('no time has failed since then, or each has been repeated\n');
+  const problems = all.flatMap(({ job, forgotten }) => {
+    if (forgotten === undefined) return [];
+    const remedy = 'give a later --since, and run an earlier time with --at and --force';
+    return `${job.quoted} has forgotten which times failed up to ${formatOccurrence(forgotten)}; ${remedy}`;
+  });
+  if (total === 0 && problems.length === 0)
+    return sink.out('no time has failed since then, or each has been repeated\n'); 
   sink.out(`running ${countOf(total, 'time')} of ${countOf(wanted.length, 'job')}\n`);
   const counts = { succeeded: 0, skipped: 0, failed: 0 };
   const report = (result: keyof typeof counts, line: string, times = 1): void => {
@@ -125,8 +133,10 @@ async function runAll(context: Context, all: readonly Runs[]): Promise<void> {
   });
   const skipped = counts.skipped === 0 ? '' : `, and ${counts.skipped} had already`;
   sink.out(`${counts.succeeded} succeeded${skipped}\n`);
-  if (counts.failed === 0) return;
-  throw generalError(`${counts.failed} of ${countOf(total, 'time')} did not succeed; the lines above say why`);
+  if (counts.failed > 0) {
+    problems.unshift(`${counts.failed} of ${countOf(total, 'time')} did not succeed; the lines above say why`);
+  }
+  if (problems.length > 0) throw generalError(problems.join('\n'));
 }
 
 function countOf(count: number, noun: string): string {

@@ -10,6 +10,7 @@ import { escapeControls } from '../../../client/listing/escape.ts';
 import { formatIdentity } from '../../../client/listing/identity.ts';
 import { formatMissed, formatOccurrence, runCells } from '../../../client/listing/job-status.ts';
 import { parseTimeMs } from '../../../client/listing/jobs.ts';
+import { shownFailuresMax } from '../../../client/once/control.ts';
 import type { JobDetails } from '../../../client/once/details.ts';
 import { formatDuration } from '../../diagnosis/rows.ts';
 import type { Command, Context } from '../context.ts';
@@ -87,11 +88,15 @@ the pause are not made up. With --prefix, a job that is already paused for longe
     const { values } = context;
     const forMs = values.isGiven('for') ? parsePauseMs(values.text('for')) : undefined;
     await reportOnEach(context, 'job pause', async (job) => {
-      // Someone may have paused one of many jobs for a reason of its own, and that pause must not end with the others.
+      // Someone may have paused one of many jobs for a reason of its own. That pause is never shortened, and keeps it.
       const before = values.isGiven('prefix') ? (await showJob(job)).pause : undefined;
-      const isPausedLonger = before !== undefined && endOf(before) >= Date.now() + (forMs ?? Number.POSITIVE_INFINITY);
-      if (!isPausedLonger) await job.control.pause({ for: forMs, why: values.text('why') || undefined });
-      const { pause: stored, runs } = await showJob(job);
+      const lengthMs = forMs ?? (before && Number.POSITIVE_INFINITY);
+      const isPausedLonger = before !== undefined && endOf(before) >= Date.now() + (lengthMs as number);
+      if (!isPausedLonger)
+        await job.control.pause({ for: lengthMs, why: before?.why ?? (values.text('why') || undefined) });
+      {
+        const { pause: stored, runs } = await showJob(job);
+      }
       const running = runs[0]?.result === 'running' ? `; the run on ${formatIdentity(runs[0])} goes on` : '';
       const until = shorten(stored?.until) ?? 'it is resumed';
       return `${job.quoted} ${isPausedLonger ? 'was already' : 'is'} paused until ${until}${running}`;
@@ -169,16 +174,17 @@ async function showJob({ control, quoted }: FoundJob): Promise<JobDetails> {
 }
 
 function summaryRows(details: JobDetails, job: FoundJob): readonly (readonly string[])[] {
-  const { status, cron, timeZone, next, pause, missed } = details;
+  const { status, cron, timeZone, next, pause, missed, forgotten } = details;
   const why = pause?.why === undefined ? '' : `: ${pause.why}`;
   const until = shorten(pause?.until) ?? 'it is resumed';
   const rows = {
-    status: job.info.isRemoved && status === 'ok' ? 'unscheduled' : status,
+    status,
     failed: describeFailures(details, job),
     paused: pause && `from ${shorten(pause.from)} until ${until}, by ${pause.by}${why}`,
-    expression: cron && `${cron} in ${timeZone}`,
+    expression: job.info.isRemoved ? 'none: the job was unscheduled' : cron && `${cron} in ${timeZone}`,
     next: shorten(next),
     'given up': missed && formatMissed({ ...missed, fromMs: Date.parse(missed.from), toMs: Date.parse(missed.to) }),
+    forgotten: forgotten && `the results up to ${shorten(forgotten)}`,
   };
   return Object.entries(rows).flatMap(([label, lines = []]) =>
     [lines].flat().map((line, index) => [index === 0 ? label : '', escapeControls(line)]),
@@ -192,16 +198,17 @@ function describeFailures({ failures, failed }: JobDetails, { info }: FoundJob):
     formatOccurrence(each),
   );
   const [latest] = all;
-  if (latest === undefined) return [];
+  if (latest === undefined || info.isRemoved) return all.slice(0, failuresShownMax);
   // Only instances record their `attempts` option in the schedule, and only they take the request of `job run`.
   const oldestTime = info.schedule?.attempts && all.findLast((each) => parseTimeMs(each) !== undefined);
   if (all.length === 1) {
     const remedy = oldestTime ? `use "job run" with --at=${latest}` : `call "once" with --occurrence=${latest} --retry`;
     return [`${latest}; to repeat it, ${remedy}`];
   }
-  const more = all.length > failuresShownMax ? [`and more, which -w json lists, such as ${all.at(-1)}`] : [];
+  const more = all.length > failuresShownMax ? [`and more; -w json lists up to ${shownFailuresMax}`] : [];
+  const since = all.length < shownFailuresMax ? `--since=${oldestTime}` : `and a --since before the first failure`;
   const remedy = oldestTime
-    ? `use "job run" with --failed --since=${oldestTime}`
+    ? `use "job run" with --failed ${since}`
     : 'call "once" with each as --occurrence, and with --retry';
   return [...all.slice(0, failuresShownMax), ...more, `to repeat them, ${remedy}`];
 }

@@ -146,7 +146,7 @@ test("an operator pauses, runs and removes a service's job, and each act leaves 
   await leasectl('unschedule service/report');
   expect([await names('jobs service/'), (await ctl('show')).out]).toEqual([
     [],
-    expect.stringMatching(/^status +unscheduled/),
+    expect.stringMatching(/\nexpression +none: the job was unscheduled/),
   ]);
   expect((await ctl('run')).err).toContain('has no schedule');
   expect((await leasectl('job pause raport')).err).toContain('no job named "raport"');
@@ -209,8 +209,17 @@ test('one command pauses, resumes or repeats all jobs with a prefix, and can be 
     expect.stringMatching(/^"many\/tenant\/2" is paused until 20/),
     '"many/tenant/3" was already paused until it is resumed',
   ]);
-  expect(await ctl('pause')).toMatchObject({ code: 1, err: expect.stringContaining('2 of 3 jobs are unchanged') });
+  await leasectl('job pause many/tenant/2 --for=1h --why=moving');
+  expect(lines(await ctl('pause --why=rollback'))).toEqual(
+    Array(3).fill(expect.stringContaining('until it is resumed')),
+  );
+  expect((await service.listJobs({ prefix: 't' })).map(({ pause }) => pause.why)).toEqual([
+    'rollback',
+    'moving',
+    'unpaid',
+  ]);
   expect(lines(await ctl('resume'))).toEqual(Array(3).fill(expect.stringContaining('is resumed')));
+  expect((await ctl('pause --for=99999w')).err).toMatch(/3 of 3 jobs are unchanged:\n.*below 300 years/);
 
   broken.delete('tenant/1');
   const repeat = () => ctl('run --failed --since=2021-06-01T00:00Z');
@@ -220,9 +229,36 @@ test('one command pauses, resumes or repeats all jobs with a prefix, and can be 
   broken.clear();
   expect(await repeat()).toMatchObject({ code: 0, out: expect.stringMatching(/\n2 succeeded\n$/) });
   expect(await repeat()).toMatchObject({ code: 0, out: expect.stringContaining('no time has failed') });
+  expect((await ctl('run --failed --since=2999-01-01T00:00Z')).err).toContain('lies in the future');
   expect((await ctl('run --failed --since=1w')).out).toContain('no time has failed');
   expect(runs).toEqual(['tenant/1 2022', 'tenant/1 2023', 'tenant/2 2022', 'tenant/2 2023']);
   await Promise.all(schedules.map((each) => each.close()));
+  await service.delete({ prefix: 'once:' });
+});
+
+test('job show and job run say when there are more failed times than they know', async () => {
+  await using service = connect('flaky/');
+  await service.once('a', { cron: '@yearly', timeZone: 'UTC' }, () => {});
+  const schedule = await service.schedule('a', { cron: '@yearly' }, () => {});
+  const record = (await service.get('once:a:last')).json();
+  const span = { cron: '@daily', timeZone: 'UTC', attempt: 1, fromMs: Date.UTC(2020, 0), toMs: Date.UTC(2020, 5) };
+  const store = (succeeded) =>
+    service.put(
+      'once:a:last',
+      JSON.stringify({ ...record, past: { spans: [{ ...span, succeeded }], forgottenMs: Date.UTC(2019, 0) } }),
+    );
+  await store(false);
+  expect((await leasectl('job show flaky/a')).out).toMatch(
+    /before the first failure\n.*forgotten +the results up to 2019/s,
+  );
+  await store(true);
+  expect(await leasectl('job run flaky/a --failed --since=2018-01-01T00:00Z')).toMatchObject({
+    code: 1,
+    out: expect.not.stringContaining('no time has failed'),
+    err: expect.stringContaining('has forgotten which times failed up to 2019-01-01T00:00:00Z'),
+  });
+  expect((await leasectl('job run flaky/a --failed --since=2019-06-01T00:00Z')).code).toBe(0);
+  await schedule.close();
   await service.delete({ prefix: 'once:' });
 });
 
