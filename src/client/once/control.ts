@@ -84,11 +84,10 @@ export class JobControl {
   ): Promise<{ readonly failures: readonly string[]; readonly forgotten: string | undefined }> {
     const state = await this.#job.read(settings);
     const sinceMs = since.kind === 'time' ? since.timeMs : state.nowMs - since.lengthMs;
-    if (sinceMs > state.nowMs)
+    if (sinceMs > state.nowMs) {
       throw invalidArgument(`${iso(sinceMs)} lies in the future; it is now ${iso(state.nowMs)}`);
-    {
-      const forgottenMs = state.record?.past?.forgottenMs;
     }
+    const forgottenMs = state.record?.past?.forgottenMs;
     const forgotten = forgottenMs !== undefined && forgottenMs >= sinceMs ? iso(forgottenMs) : undefined;
     return { failures: await this.#listFailures(state, { sinceMs }, settings), forgotten };
   }

@@ -61,11 +61,8 @@ and --retry. See docs/develop/jobs.md.`,
       if (values.isGiven('prefix')) return await runAll(context, runs);
       context.sink.out(`${await runOne(context, jobs[0] as FoundJob, at)}\n`);
     } catch (error) {
-      if (hasCode(error, 'cancelled'))
-        throw generalError( {
-          `context canceled; a run that has started goes on${since ? '; repeat the command for the rest' : ''}`,
-        );
-}
+      const rest = since === undefined ? '' : '; repeat the command for the rest';
+      if (hasCode(error, 'cancelled')) throw generalError(`context canceled; a run that has started goes on${rest}`);
       throw isRefusal(error) ? generalError(withFlagNames(error)) : error;
     }
   },
@@ -110,8 +107,9 @@ async function runAll(context: Context, all: readonly Runs[]): Promise<void> {
     const remedy = 'give a later --since, and run an earlier time with --at and --force';
     return `${job.quoted} has forgotten which times failed up to ${formatOccurrence(forgotten)}; ${remedy}`;
   });
-  if (total === 0 && problems.length === 0)
-    return sink.out('no time has failed since then, or each has been repeated\n'); 
+  if (total === 0 && problems.length === 0) {
+    return sink.out('no time has failed since then, or each has been repeated\n');
+  }
   sink.out(`running ${countOf(total, 'time')} of ${countOf(wanted.length, 'job')}\n`);
   const counts = { succeeded: 0, skipped: 0, failed: 0 };
   const report = (result: keyof typeof counts, line: string, times = 1): void => {

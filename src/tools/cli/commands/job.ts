@@ -92,11 +92,9 @@ the pause are not made up. With --prefix, a job that is already paused for longe
       const before = values.isGiven('prefix') ? (await showJob(job)).pause : undefined;
       const lengthMs = forMs ?? (before && Number.POSITIVE_INFINITY);
       const isPausedLonger = before !== undefined && endOf(before) >= Date.now() + (lengthMs as number);
-      if (!isPausedLonger)
-        await job.control.pause({ for: lengthMs, why: before?.why ?? (values.text('why') || undefined) });
-      {
-        const { pause: stored, runs } = await showJob(job);
-      }
+      const why = before?.why ?? (values.text('why') || undefined);
+      if (!isPausedLonger) await job.control.pause({ for: lengthMs, why });
+      const { pause: stored, runs } = await showJob(job);
       const running = runs[0]?.result === 'running' ? `; the run on ${formatIdentity(runs[0])} goes on` : '';
       const until = shorten(stored?.until) ?? 'it is resumed';
       return `${job.quoted} ${isPausedLonger ? 'was already' : 'is'} paused until ${until}${running}`;
