@@ -74,6 +74,21 @@ export function limitSections(): Sections {
       `${count(limits.cancelledCallsMax)}, plus ${count(limits.cancelledCallsPerSecondMax)} per second`,
       'GOAWAY',
     ],
+    [
+      'Open HTTP/1.1 requests',
+      `${count(limits.httpOpenRequestsPerConnectionMax)} per connection, and ${count(limits.httpPipelinedRequestsMax)} besides the first of each (shared)`,
+      'Further pipelined requests wait',
+    ],
+    [
+      'Pipelined requests that wait behind an open HTTP/1.1 call',
+      size(limits.httpReadAheadBytes),
+      `The connection is not read. It is closed after ${limits.httpHalfClosedMsMax / 1000} s without a response if a lock call waits, and otherwise after a further ${limits.httpRequestMsMax / 1000} s of silence.`,
+    ],
+    [
+      'HTTP/1.1 request headers',
+      `${size(limits.httpHeaderBytesMax)}, and ${count(limits.httpHeaderFieldsMax)} fields`,
+      'Status 400',
+    ],
     ['gRPC request headers', size(limits.headerListBytesMax), '`ResourceExhausted`'],
     [
       'Unread responses per connection',

@@ -180,6 +180,12 @@ export const batchedCallsPerConnectionMax = 1_024;
 export const streamsMax = 100_000;
 /** A stream counts against `streamsMax` once per this many bytes of request headers. */
 export const streamHeaderBytes = 2_048;
+/** Requests of one HTTP/1.1 connection whose response has not been sent. Further ones wait unparsed. */
+export const httpOpenRequestsPerConnectionMax = 32;
+/** Shared limit on open HTTP/1.1 requests per port, besides the first of each connection. Each takes up to 50 KB. */
+export const httpPipelinedRequestsMax = 2_000;
+/** Unparsed input at which an HTTP/1.1 connection is no longer read. Below it, a disconnection is noticed at once. */
+export const httpReadAheadBytes = 64 * 1024;
 /** Commands forwarded by followers that a leader holds before it proposes them. */
 export const forwardedCommandsMax = 100_000;
 /** Total bytes of forwarded commands that a leader holds. One command is charged at most a quarter of this limit. */
@@ -305,6 +311,8 @@ export const readBytesMax = 2 ** 31 - 1;
 export const jsonResponseCharsMax = 250_000_000;
 /** Request line and headers of an HTTP/1.1 request. */
 export const httpHeaderBytesMax = 16 * 1024;
+/** Header fields of an HTTP/1.1 request. A short field takes many times its length in memory. */
+export const httpHeaderFieldsMax = 100;
 
 /** Unacknowledged payload bytes to one follower. A single larger entry is sent on its own. */
 export const appendBytesInFlightMax = 16 * 1024 * 1024;

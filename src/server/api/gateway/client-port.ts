@@ -108,7 +108,12 @@ function isUnavailable(member: Member): boolean {
 
 /** Makes an HTTP/1.1 client reconnect after each response while the member is unavailable, as GOAWAY does in HTTP/2. */
 function createHttp1Server(handler: HttpHandler, { member, http }: ClientPortOptions): Http1Server {
-  return new Http1Server(handler, http, () => isUnavailable(member) || member.catchUp.refusal !== undefined);
+  return new Http1Server(
+    handler,
+    member.scheduler,
+    http,
+    () => isUnavailable(member) || member.catchUp.refusal !== undefined,
+  );
 }
 
 function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
