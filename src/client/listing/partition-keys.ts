@@ -58,7 +58,7 @@ export function parsePartitionKey(key: string): PartitionKey | undefined {
 /** The value of an instance's key. Only the oldest instance writes the plan. */
 export function encodeInstance(
   state: InstanceState,
-  plan?: { readonly shares: ReadonlyMap<string, readonly number[]>; readonly waitedMs: number },
+  plan?: { readonly shares: ReadonlyMap<string, readonly number[]>; readonly waitedMs: ReadonlyMap<string, number> },
 ): Uint8Array {
   const { host, pid, label, isNew, isAvoided, failures, error } = state;
   const fields = {
@@ -70,7 +70,7 @@ export function encodeInstance(
     failures: failures.size === 0 ? undefined : Object.fromEntries(failures),
     error: error?.slice(0, labelLengthMax),
     shares: plan && Object.fromEntries(plan.shares),
-    waitedMs: plan?.waitedMs || undefined,
+    waitedMs: plan?.waitedMs.size ? Object.fromEntries(plan.waitedMs) : undefined,
   };
   return encodeIdentity(fields);
 }

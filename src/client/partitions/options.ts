@@ -13,8 +13,8 @@ export interface PartitionsOptions {
   readonly count: number;
   /**
    * How long a new instance waits for another to leave, and the partitions of one that has left wait for a new one,
-   * before the shares are made equal again. Departures that follow each other share one delay, except for restarts of
-   * a host's only instance. 0 by default. All instances should use the same.
+   * before the shares are made equal again. Departures that follow each other share one delay, but the restart of a
+   * host's only instance uses only that of its own share. 0 by default. All instances should use the same.
    */
   readonly rebalanceDelay?: Duration | undefined;
   /** How long the partitions of an instance that has crashed stay with it; 15 s by default. */

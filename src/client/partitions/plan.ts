@@ -9,11 +9,11 @@ import { parseJson } from '../values.ts';
 export interface Plan {
   /** The shares of the instances that have any, by instance ID. */
   readonly shares: ReadonlyMap<string, readonly number[]>;
-  /** How much of the delay was used up before the last share passed to a successor. See `Planner`. */
-  readonly waitedMs: number;
+  /** How much of the delay each share has used up in recent gaps, by instance ID. See `Planner`. */
+  readonly waitedMs: ReadonlyMap<string, number>;
 }
 
-export const noPlan: Plan = { shares: new Map(), waitedMs: 0 };
+export const noPlan: Plan = { shares: new Map(), waitedMs: new Map() };
 
 /** An instance that may be given partitions. */
 export interface Candidate extends Pick<InstanceState, 'host' | 'isAvoided' | 'failures'> {
@@ -40,18 +40,22 @@ interface Mismatch {
 }
 
 /**
+ * A successor can leave again at once. If each departure had the whole delay, a loop of them would keep a share
+ * unowned. So a share has only what its earlier gaps have left of the delay, until it has been owned for a whole delay.
+ *
  * After a scale-down, a deploy's first new instance takes the unowned share, and the next one to stop has no successor.
- * If each departure had the whole delay, a share would be unowned throughout the deploy. The keys do not tell that from
- * a deploy that stops each instance first. So a departure that follows another within the delay has only what is left
- * of it, unless a restart took the earlier share. A deploy replaces the planner too, so the plan stores what was used.
+ * The gap would pass from share to share throughout the deploy, and the keys do not tell that from a deploy that stops
+ * each instance first. So a gap counts for all shares, unless a restart ends it.
+ *
+ * A deploy replaces the planner too, so the plan stores what was used.
  */
 export class Planner {
   readonly #count: number;
   readonly #delayMs: number;
   #mismatches = new Map<string, Mismatch>();
   #lastCandidates: readonly Candidate[] = [];
-  /** Since when every share has belonged to an instance that is present. */
-  #completeSinceMs: number | undefined;
+  /** The entries of the last plan's `waitedMs`, with the time at which each was first seen with that value. */
+  #waits = new Map<string, { readonly waitedMs: number; readonly seenMs: number }>();
 
   constructor(count: number, delayMs: number) {
     this.#count = count;
@@ -63,7 +67,7 @@ export class Planner {
    * start again when another one takes over the planning.
    */
   observe(last: Plan, candidates: readonly Candidate[], nowMs: number): NextPlan {
-    const carriedMs = nowMs - (this.#completeSinceMs ?? nowMs) < this.#delayMs ? last.waitedMs : 0;
+    const carriedMs = this.#updateWaits(last, nowMs);
     const { departed, idle } = this.#updateMismatches(last, candidates, nowMs, carriedMs);
     const pairs = pair(departed, idle);
     const paired = new Set([...pairs].flat());
@@ -80,13 +84,24 @@ export class Planner {
       const shares = new Map([...last.shares].map(([id, share]) => [successors.get(id) ?? id, [...share]]));
       if (!isDelayed) balance(shares, candidates, failing, this.#count);
       passOnFailing(shares, candidates, failing);
-      const waitedMs = !isReplacing ? 0 : pairs.size === 0 ? carriedMs : longestWaitMs(pairs, nowMs);
-      return {
-        shares: new Map([...shares].filter(([, share]) => share.length > 0)),
-        waitedMs: Math.min(waitedMs, this.#delayMs),
-      };
+      for (const [id, share] of shares) if (share.length === 0) shares.delete(id);
+      // The waits grow with the time, so the plan would change without end. They are noted only when a share passes on.
+      const waits = pairs.size === 0 ? carriedMs : addGaps(carriedMs, departed, pairs, shares, nowMs);
+      return { shares, waitedMs: new Map([...waits].filter(([id, ms]) => shares.has(id) && ms > 0)) };
     };
     return { dueMs: isDelayed ? dueMs : Number.POSITIVE_INFINITY, derive };
+  }
+
+  /** Returns the waits that still count: those that have changed within the delay. */
+  #updateWaits(last: Plan, nowMs: number): Plan['waitedMs'] {
+    const known = this.#waits;
+    this.#waits = new Map();
+    for (const [id, waitedMs] of last.waitedMs) {
+      const wait = known.get(id);
+      this.#waits.set(id, wait?.waitedMs === waitedMs ? wait : { waitedMs, seenMs: nowMs });
+    }
+    const recent = [...this.#waits].filter(([, { seenMs }]) => nowMs - seenMs < this.#delayMs);
+    return new Map(recent.map(([id, { waitedMs }]) => [id, waitedMs]));
   }
 
   /** In both lists, the one that has waited longest comes first. */
@@ -94,21 +109,20 @@ export class Planner {
     { shares }: Plan,
     candidates: readonly Candidate[],
     nowMs: number,
-    carriedMs: number,
+    carriedMs: Plan['waitedMs'],
   ): Record<'departed' | 'idle', readonly Mismatch[]> {
     const present = new Set(candidates.map(({ id }) => id));
     const toMismatch = (id: string, sinceMs: number, among: readonly Candidate[]): Mismatch =>
       this.#mismatches.get(id) ?? { id, sinceMs, host: findOwnHost(id, among) };
     const departed = [...shares.keys()]
       .filter((id) => !present.has(id))
-      .map((id) => toMismatch(id, nowMs - carriedMs, this.#lastCandidates))
+      .map((id) => toMismatch(id, nowMs - (carriedMs.get(id) ?? 0), this.#lastCandidates))
       .sort((a, b) => a.sinceMs - b.sinceMs);
     const idle = candidates
       .filter(({ id, isAvoided }) => !shares.has(id) && !isAvoided)
       .map(({ id }) => toMismatch(id, nowMs, candidates));
     this.#mismatches = new Map([...departed, ...idle].map((each) => [each.id, each]));
     this.#lastCandidates = candidates;
-    this.#completeSinceMs = departed.length > 0 ? undefined : (this.#completeSinceMs ?? nowMs);
     return { departed, idle };
   }
 }
@@ -138,10 +152,18 @@ function pair(departed: readonly Mismatch[], idle: readonly Mismatch[]): Readonl
   return pairs;
 }
 
-function longestWaitMs(pairs: ReadonlyMap<Mismatch, Mismatch>, nowMs: number): number {
-  return Math.round(
-    Math.max(...[...pairs].map(([left, joined]) => (isRestart(left, joined) ? 0 : nowMs - left.sinceMs))),
-  );
+/** Each gap counts for its own share. One that ends with a successor other than a restart counts for all shares. */
+function addGaps(
+  carriedMs: Plan['waitedMs'],
+  departed: readonly Mismatch[],
+  pairs: ReadonlyMap<Mismatch, Mismatch>,
+  shares: Shares,
+  nowMs: number,
+): Plan['waitedMs'] {
+  const gapMs = ({ sinceMs }: Mismatch): number => Math.round(nowMs - sinceMs);
+  const ownMs = new Map(departed.map((left) => [(pairs.get(left) ?? left).id, gapMs(left)]));
+  const commonMs = Math.max(...[...pairs].map(([left, joined]) => (isRestart(left, joined) ? 0 : gapMs(left))));
+  return new Map(shares.keys().map((id) => [id, Math.max(commonMs, ownMs.get(id) ?? carriedMs.get(id) ?? 0)]));
 }
 
 /**
@@ -196,13 +218,13 @@ function passOnFailing(shares: Shares, candidates: readonly Candidate[], failing
 /** Returns undefined unless the value is a plan that lists each partition once. */
 export function decodePlan(value: Uint8Array, count: number): Plan | undefined {
   try {
-    const { shares, waitedMs } = parseJson(value) as { shares: Record<string, number[]>; waitedMs?: unknown };
+    const { shares, waitedMs } = parseJson(value) as { shares: Record<string, number[]>; waitedMs?: object };
     const listed = Object.values(shares).flatMap((share) => [...share]);
     const isComplete = listed.length === count && listed.sort((a, b) => a - b).every((each, index) => each === index);
     if (!isComplete) return undefined;
     return {
       shares: new Map(Object.entries(shares)),
-      waitedMs: typeof waitedMs === 'number' ? Math.max(0, waitedMs) : 0,
+      waitedMs: new Map(Object.entries(waitedMs ?? {}).filter(([, ms]) => Number.isSafeInteger(ms) && ms > 0)),
     };
   } catch {
     return undefined;

@@ -1,7 +1,8 @@
-/** What a crash loop, and callbacks that keep failing, cost a group of partitions. In simulated time. */
+/** What loops of crashes or closes, and callbacks that keep failing, cost a group of partitions. In simulated time. */
 import { expect, test } from 'vitest';
 import type { Client, PartitionsOptions } from '../../../src/client/client.ts';
 import type { TestCluster } from '../../../src/testing/test-cluster.ts';
+import { onHost } from '../on-host.ts';
 import { simulated } from '../simulated.ts';
 import { aborted, Owners } from './owners.ts';
 
@@ -93,6 +94,77 @@ test.each([
     expect(owners.shares).toBe('aacc');
   }),
 );
+
+/** A group with a delay of 6 s. Each instance is on the host that its name gives. */
+function delayedGroup(cluster: TestCluster) {
+  const owners = new Owners();
+  const connect = (host: string): Client => onHost(host, () => cluster.client());
+  const group = {
+    owners,
+    /** For how long any partition had no owner during `advance`. */
+    unownedMs: 0,
+    join: (name: string) => owners.join(connect(name), name, { count: 12, ttl: '2s', rebalanceDelay: '6s' }),
+    async advance(ms: number): Promise<void> {
+      for (let passedMs = 0; passedMs < ms; passedMs += 100) {
+        await cluster.advance(100);
+        if (owners.running.size < 12) group.unownedMs += 100;
+      }
+    },
+  };
+  return group;
+}
+
+test.each([
+  { lifeMs: 100, gapMs: 4_000, hosts: 'c' },
+  { lifeMs: 3_000, gapMs: 5_000, hosts: 'c' },
+  { lifeMs: 500, gapMs: 2_000, hosts: 'ccdd' },
+])('V20: a loop of joins and closes leaves its share unowned for one delay in all: %j', ({ lifeMs, gapMs, hosts }) =>
+  simulated(async ({ cluster }) => {
+    const group = delayedGroup(cluster);
+    for (const name of 'ab') await group.join(name);
+    let looping = await group.join('c');
+    await cluster.advance('13s');
+    for (let round = 0; round < 8; round++) {
+      await looping.close();
+      await group.advance(gapMs);
+      looping = await group.join(hosts[round % hosts.length]);
+      await group.advance(lifeMs);
+    }
+    expect(group.unownedMs).toBeLessThanOrEqual(6_000);
+    expect(group.owners.shares).toBe('aaaaaabbbbbb');
+  }),
+);
+
+test('V20: a share without a successor is taken over although every instance restarts within the delay', () =>
+  simulated(async ({ cluster }) => {
+    const group = delayedGroup(cluster);
+    const looping = [await group.join('a'), await group.join('b')];
+    const removed = await group.join('c');
+    await cluster.advance('13s');
+    await removed.close();
+    for (let round = 0; round < 8; round++) {
+      await looping[round % 2].close();
+      await group.advance(100);
+      looping[round % 2] = await group.join('ab'[round % 2]);
+      await group.advance(2_000);
+    }
+    expect(group.owners.shares).toBe('aaaaaabbbbbb');
+  }));
+
+test('each of two rolling restarts in a row moves each partition once', () =>
+  simulated(async ({ cluster }) => {
+    const group = delayedGroup(cluster);
+    const instances = [await group.join('a'), await group.join('b'), await group.join('c')];
+    await cluster.advance('7s');
+    group.owners.starts = 0;
+    for (const index of [2, 1, 0, 2, 1, 0]) {
+      await instances[index].close();
+      await group.advance(5_000);
+      instances[index] = await group.join('abc'[index]);
+      await group.advance(500);
+    }
+    expect([group.owners.starts, group.owners.shares]).toEqual([24, 'aaaabbbbcccc']);
+  }));
 
 test('V20: a healthy standby takes a partition that keeps failing, and keeps it', { tags: ['slow'] }, () =>
   simulated(async ({ cluster, client, other }) => {

@@ -69,6 +69,36 @@ test('V20: with any failures, each partition has one place, not where it failed 
   }
 });
 
+test('V20: whatever the lifetimes, gaps and hosts of a loop of joins, its share is owned for half of the time', () => {
+  const [random, delayMs] = [new Prng(3n), 12];
+  const stable = [...'ab'].map((id) => ({ ...healthy, id, host: id }));
+  const pickMs = (): number => random.pick([1, delayMs - 1, delayMs + 1, random.between(1, 2 * delayMs)]);
+  for (let round = 0; round < 200; round++) {
+    const planner = new Planner(6, delayMs);
+    const rhythm = Array.from({ length: random.between(1, 3) }, () => ({
+      lifeMs: pickMs(),
+      gapMs: pickMs() - 1,
+      host: random.pick([...'ccd']),
+    }));
+    let [plan, nowMs, unownedMs] = [noPlan, 0, 0];
+    const advance = (candidates: typeof stable, ms: number): void => {
+      for (const endMs = nowMs + ms; nowMs < endMs; nowMs++) {
+        plan = planner.observe(plan, candidates, nowMs).derive();
+        // An instance observes its own plan too.
+        expect(planner.observe(plan, candidates, nowMs).derive().shares).toEqual(plan.shares);
+        if (plan.shares.keys().some((id) => !candidates.some((each) => each.id === id))) unownedMs++;
+      }
+    };
+    for (let serial = 0; serial < 9; serial++) {
+      const { lifeMs, gapMs, host } = rhythm[serial % rhythm.length];
+      advance([...stable, { ...healthy, id: `i${serial}`, host }], lifeMs);
+      advance(stable, gapMs);
+    }
+    // The first gap can use the whole delay.
+    expect(unownedMs - delayMs, JSON.stringify(rhythm)).toBeLessThanOrEqual(nowMs - unownedMs);
+  }
+});
+
 test('a value that does not list each partition once is no plan', () => {
   const values = ['', 'null', '{}', '{"shares":{"a":2}}', '{"shares":{"a":[0]}}', '{"shares":{"a":[0],"b":[0]}}'];
   expect(values.map((value) => decodePlan(toBytes(value), 2))).toEqual(values.map(() => undefined));

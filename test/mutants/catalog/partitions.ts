@@ -71,7 +71,7 @@ export const partitionMutants: readonly Mutant[] = [
     'PT10',
     'the plan is forgotten when the oldest instance leaves',
     ['V19'],
-    edit(membership, 'count) ?? instance.plan;', 'count) ?? { shares: new Map(), waitedMs: 0 };'),
+    edit(membership, 'count) ?? instance.plan;', 'count) ?? { shares: new Map(), waitedMs: new Map() };'),
   ),
   mutant(
     'PT11',
@@ -137,6 +137,12 @@ export const partitionMutants: readonly Mutant[] = [
     'PT21',
     'each departure has the whole delay, so a deploy after a scale-down passes the unowned share on',
     ['V19'],
-    edit(plan, 'toMismatch(id, nowMs - carriedMs,', 'toMismatch(id, nowMs,'),
+    edit(plan, 'Math.max(commonMs, ', 'Math.max(0, '),
+  ),
+  mutant(
+    'PT22',
+    'the gap before a restart does not count, so a loop of joins and closes keeps its share unowned',
+    ['V20'],
+    edit(plan, 'ownMs.get(id) ?? carriedMs', 'carriedMs'),
   ),
 ];

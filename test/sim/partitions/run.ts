@@ -9,6 +9,7 @@ import { sleep } from '../../../src/client/clock.ts';
 import { hasCode } from '../../../src/client/errors.ts';
 import { decodeInstance } from '../../../src/client/listing/partition-keys.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
+import { onHost } from '../../client/on-host.ts';
 import type { RunReport, Trace } from '../api/run.ts';
 import { Violation } from '../violation.ts';
 import { PartitionChecks } from './checks.ts';
@@ -31,7 +32,13 @@ const passOnMs = 30_000;
 const avoidedMsMax = 24 * 60_000 + 6_000;
 
 type Episode =
-  'planned change' | 'scale-down and deploy' | 'crash loop' | 'broken instance' | 'poisoned partition' | 'faults';
+  | 'planned change'
+  | 'scale-down and deploy'
+  | 'crash loop'
+  | 'close loop'
+  | 'broken instance'
+  | 'poisoned partition'
+  | 'faults';
 
 function pickEpisode(random: Prng, weights: Partial<Record<Episode, number>>): Episode {
   return random.pick(Object.entries(weights).flatMap(([episode, weight]) => Array(weight).fill(episode)));
@@ -41,6 +48,7 @@ const longWeights = {
   'planned change': 40,
   'scale-down and deploy': 5,
   'crash loop': 6,
+  'close loop': 4,
   'broken instance': 3,
   'poisoned partition': 2,
   faults: 49,
@@ -115,6 +123,7 @@ class Run {
       if (episode === 'planned change') await this.#plannedChange();
       else if (episode === 'scale-down and deploy' && hasSeveral) await this.#scaleDownAndDeploy();
       else if (episode === 'crash loop' && hasSeveral) await this.#crashLoop();
+      else if (episode === 'close loop') await this.#closeLoop();
       else if (episode === 'broken instance' && hasSeveral) await this.#brokenInstance();
       else if (episode === 'poisoned partition') await this.#poisonedPartition();
       else await this.#faults();
@@ -138,8 +147,8 @@ class Run {
   }
 
   /** Tries again while an instance with another count is in the group. */
-  async #join(): Promise<Instance> {
-    const instance = new Instance(this.#world, `instance ${++this.#serial}`);
+  async #join(host = 'shared'): Promise<Instance> {
+    const instance = onHost(host, () => new Instance(this.#world, `instance ${++this.#serial}`));
     while (!(await this.#tryJoin(instance, this.#options))) await this.#sleep(1_000);
     this.#instances.add(instance);
     this.#recent.add(instance);
@@ -292,6 +301,32 @@ class Run {
     await Promise.all([loop, check()]);
     await this.#join();
     await this.#expectSettled(ttlMs + handOverMs);
+    await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
+  }
+
+  /** The only instance of a host closes, and so does each restart within the delay. Their gaps share one delay. */
+  async #closeLoop(): Promise<void> {
+    const { count, rebalanceDelay } = this.#options;
+    // Without a delay, each restart gets a share.
+    if (rebalanceDelay === 0) return await this.#plannedChange();
+    const lifeMs = this.#random.pick([
+      this.#random.between(20, 500),
+      this.#random.between(500, rebalanceDelay - 1_000),
+    ]);
+    const gapMs = this.#random.between(2_000, rebalanceDelay);
+    this.#count('close loop', `each lives ${lifeMs} ms, and is down for ${gapMs} ms`);
+    const healthy = [...this.#instances];
+    let instance = await this.#join('looping');
+    await this.#expectSettled(ttlMs + handOverMs);
+    for (let downMs = 0; downMs < rebalanceDelay + 3 * gapMs; downMs += gapMs) {
+      await this.#leave(instance);
+      if (downMs < rebalanceDelay + handOverMs) await this.#sleep(gapMs);
+      else await this.#expectServed(healthy, count, gapMs, 'a lasting loop of joins and closes');
+      instance = await this.#join('looping');
+      await this.#sleep(lifeMs);
+    }
+    await this.#leave(instance);
+    await this.#expectSettled(handOverMs);
     await this.#sleep(rebalanceDelay + ttlMs + handOverMs);
   }
 
