@@ -3,7 +3,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
+import { constants } from 'node:os';
 import { readKernelFile } from './proc.ts';
+import type { SignalAction } from './process-tree-contract.ts';
 
 export interface ProcessInfo {
   readonly pid: number;
@@ -26,6 +28,18 @@ export function readProcessTable(): readonly ProcessInfo[] {
 function readStatFields(pid: string): readonly string[] {
   const stat = readKernelFile(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+/** The mask of the ignored signals. That of the caught ones follows it. */
+const ignoredSignalsField = 30;
+
+/** Undefined without /proc, or if the process has ended. It does not work for real-time signals. */
+export function readSignalAction(pid: number, signal: NodeJS.Signals): SignalAction | undefined {
+  const [ignored, caught] = readStatFields(String(pid)).slice(ignoredSignalsField);
+  if (caught === undefined) return undefined;
+  const bit = 1 << (constants.signals[signal] - 1);
+  if (Number(ignored) & bit) return 'ignored';
+  return Number(caught) & bit ? 'caught' : 'default';
 }
 
 const exitPollMsMax = 20;

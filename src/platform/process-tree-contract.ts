@@ -24,6 +24,9 @@ export interface TreeMember {
   readonly isInOwnerGroup?: boolean;
 }
 
+/** What a signal does to a process. `caught` means that it runs a handler. */
+export type SignalAction = 'default' | 'ignored' | 'caught';
+
 /** A command and all its descendants. Implemented by `UnixProcessTree` and `WindowsProcessTree`. */
 export interface ProcessTree {
   /** Finds the processes that are running now. */
@@ -32,6 +35,8 @@ export interface ProcessTree {
   terminate?(): void;
   /** Sends a stop signal to one process of the last scan. Absent on Windows too. */
   signal?(pid: number, signal: NodeJS.Signals): void;
+  /** What a stop signal would do to a process now. Only Linux tells. */
+  signalAction?(pid: number, signal: NodeJS.Signals): SignalAction | undefined;
   /** Kills the processes of the last scan. */
   kill(): void;
 }

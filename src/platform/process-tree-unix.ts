@@ -3,10 +3,11 @@
  * programs such as `timeout` and `setsid` leave theirs. A process is a member of the tree if its parent is, if a member
  * created its Unix session, if its environment contains the tree's random name, or if an earlier scan found it.
  */
-import { type ProcessInfo, readProcessTable } from './process-table.ts';
+import { type ProcessInfo, readProcessTable, readSignalAction } from './process-table.ts';
 import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './process-tree-contract.ts';
 
 export class UnixProcessTree implements ProcessTree {
+  readonly signalAction = readSignalAction;
   readonly #id: TreeId;
   readonly #readTable: typeof readProcessTable;
   /** The process that started the command. */

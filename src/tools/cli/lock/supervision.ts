@@ -68,6 +68,10 @@ export class Supervision {
   readonly #tree: ProcessTree;
   /** The processes that got SIGTERM since `draining` began. Many programs skip their cleanup after a second one. */
   readonly #terminatedPids = new Set<number>();
+  /** The processes that got the stop signal with their process group, and do not ignore it. */
+  readonly #signaledPids = new Set<number>();
+  /** For each process, the stop signals for which it had a handler when `draining` began. */
+  readonly #handlers = new Map<number, readonly NodeJS.Signals[]>();
   #state: JobState;
   #phase: Phase = { type: 'running' };
   /** The time of the last stop request, exit, signal or phase change. */
@@ -158,7 +162,10 @@ export class Supervision {
   #enter(type: Phase['type'], isSafe: boolean): void {
     const [previous, { stop, graceMs }] = [this.#phase, this.#state];
     if (type === previous.type) return;
-    if (type === 'draining') this.#signalCommand(stop as NodeJS.Signals);
+    if (type === 'draining') {
+      this.#recordSignalActions(stop as NodeJS.Signals);
+      this.#signalCommand(stop as NodeJS.Signals);
+    }
     if (type === 'terminating' && previous.type === 'draining') this.#terminateOnce(this.#scanned);
     else if (type === 'terminating') this.#tree.terminate?.();
     const nowMs = monotonicMs();
@@ -167,6 +174,16 @@ export class Supervision {
       type === 'draining' || type === 'terminating' ? { type, graceEndMs } : { type: 'killing', sinceMs: nowMs };
     this.#backoffStartMs = nowMs;
     if (stop === undefined || (!isSafe && stop !== 'lost')) this.#report('expiring', this.#scannedPids());
+  }
+
+  /** This must precede the signal to the command, which may forward it as it is or as SIGTERM. */
+  #recordSignalActions(signal: NodeJS.Signals): void {
+    for (const { pid, isInOwnerGroup } of this.#scanned) {
+      const caught = [signal, 'SIGTERM' as const].filter((each) => this.#tree.signalAction?.(pid, each) === 'caught');
+      this.#handlers.set(pid, caught);
+      const action = this.#state.hasReachedGroup && isInOwnerGroup ? this.#tree.signalAction?.(pid, signal) : undefined;
+      if (action === 'caught' || action === 'default') this.#signaledPids.add(pid);
+    }
   }
 
   #signalCommand(signal: NodeJS.Signals): void {
@@ -185,7 +202,18 @@ export class Supervision {
    */
   #terminateOrphans(): void {
     const pids = new Set<number | undefined>(this.#scannedPids());
-    if (!pids.has(this.#state.tree.root)) this.#terminateOnce(this.#scanned.filter(({ parent }) => !pids.has(parent)));
+    if (pids.has(this.#state.tree.root)) return;
+    this.#terminateOnce(this.#scanned.filter(({ pid, parent }) => !pids.has(parent) && !this.#isStopping(pid)));
+  }
+
+  /**
+   * An orphan may have had a signal from the terminal, or from a script that forwarded it and exited. SIGTERM could end
+   * its drain, so it gets none before `terminating` if it is known to have had one: with its process group, or because
+   * a handler has gone, as one for a single use does. A forwarded signal leaves no trace if the handler stays.
+   */
+  #isStopping(pid: number): boolean {
+    const isGone = (signal: NodeJS.Signals): boolean => this.#tree.signalAction?.(pid, signal) !== 'caught';
+    return this.#signaledPids.has(pid) || this.#handlers.get(pid)?.some(isGone) === true;
   }
 
   #terminateOnce(processes: readonly TreeMember[]): void {

@@ -85,6 +85,22 @@ test('--max-hold sends SIGTERM only to the command', async () => {
   expect(await run.closed).toBe(1);
 });
 
+/** A program that drains for a second after `signal`. Any further stop signal ends it at once. */
+const drainOnce = (signal) => `
+  process.once("${signal}", () => setTimeout(() => { console.log("drained"); process.exit(); }, 1000));
+  setTimeout(() => {}, 100000);
+  console.log("ready");`;
+
+test('a program that drains after its script has forwarded SIGTERM and exited gets no second one', async () => {
+  // The pause lets the program begin its drain first. `sleep 600` has had no signal, and must not delay the end.
+  const script = `trap 'kill -TERM $pid; sleep 0.3' TERM; sleep 600 & "$@" & pid=$!; wait $pid`;
+  const command = ['bash', '-c', script, 'bash', process.execPath, '-e', drainOnce('SIGTERM')];
+  const run = host.lock(['forwarded', '--grace=10m', '--', ...command]);
+  await until(() => run.out);
+  run.child.kill('SIGTERM');
+  expect([await run.closed, run.out]).toEqual([143, 'ready\ndrained\n']);
+});
+
 test('a program that outlives its script stops its worker itself, and keeps the lock', async () => {
   const run = await startDraining(['lock', 'wrapped'], ['sh', '-c', '"$@"; true', 'sh']);
   run.child.kill('SIGTERM');
@@ -244,8 +260,22 @@ test.for([
   send(shell, Number(host.read(`${name}.pid`)));
   await until(() => lines.every((line) => host.read(name).includes(line))).then(pause);
   expect(host.read(name).trim().split('\n').slice(1).toSorted()).toEqual(lines);
+  // A worker that has handled the signal gets SIGTERM from the supervisor only late in the grace period.
+  process.kill(-Number(host.read(`${name}.pid`)), 'SIGTERM');
   shell.type('C-d');
   await host.client.lock(name, () => {});
+});
+
+test('in a terminal, a background program that drains after Ctrl-C gets no SIGTERM', async (ctx) => {
+  const { type, shows } = terminal(ctx);
+  writeFileSync(host.path('drain.js'), drainOnce('SIGINT'));
+  type(
+    `leasectl lock --grace=10m background -- bash -c 'sleep 600 & "$0" drain.js & wait' '${process.execPath}'`,
+    'Enter',
+  );
+  await shows('ready');
+  type('C-c');
+  await host.client.lock('background', () => shows('drained'));
 });
 
 test('in a terminal, Ctrl-C also ends the loop of a script', async (ctx) => {

@@ -68,12 +68,12 @@ test.each([
 });
 
 /** Supervises the command 7, its child 8, its grandchild 9 and the daemon 10. `sent` lists their stop signals. */
-function superviseFamily() {
+function superviseFamily(signalAction = undefined) {
   const parents = new Map(Object.entries({ 7: 1, 8: 7, 9: 8, 10: 1 }).map(([pid, parent]) => [Number(pid), parent]));
   const sent = [];
   const scan = () => [...parents].map(([pid, parent]) => ({ pid, parent, isInOwnerGroup: pid < 9 }));
   const signal = (pid, name) => sent.push(`${name} ${pid}`);
-  return { ...supervise({ scan, signal }), sent, exit: (pid) => parents.delete(pid) };
+  return { ...supervise({ scan, signal, signalAction }), sent, exit: (pid) => parents.delete(pid) };
 }
 
 test.each([
@@ -100,6 +100,27 @@ test('after the command has exited, each process gets one SIGTERM when it has no
   exit(8);
   run(5_000, { stop: 'SIGINT', exited: true });
   expect(sent).toEqual(['SIGTERM 9']);
+});
+
+test.each([
+  [{ stop: 'SIGTERM' }, 'caught', 'default', 4_000],
+  [{ stop: 'SIGTERM' }, 'caught', 'ignored', 4_000],
+  [{ stop: 'SIGTERM' }, 'caught', 'caught', 500],
+  [{ stop: 'SIGTERM' }, 'default', 'default', 500],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, 'caught', 'caught', 4_000],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, 'default', 'default', 4_000],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, 'ignored', 'ignored', 500],
+  [{ stop: 'SIGINT', hasReachedGroup: true }, undefined, undefined, 500],
+])('after %j, an orphan whose action was %s and is %s gets SIGTERM at %d ms', (change, before, after, termMs) => {
+  const action = vi.fn(() => before);
+  const { run, sent, exit } = superviseFamily(action);
+  run(499, change);
+  action.mockReturnValue(after);
+  exit(7);
+  run(termMs === 500 ? 1 : termMs - 500, { ...change, exited: true });
+  expect(sent.includes('SIGTERM 8')).toBe(termMs === 500);
+  run(1, { ...change, exited: true });
+  expect(sent).toContain('SIGTERM 8');
 });
 
 test('a loss during a stop ends the wait for the command, and does not extend the grace period', () => {
