@@ -21,6 +21,7 @@ let receivedSignal: NodeJS.Signals | undefined;
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
 const ignoresHangup = isUnderNohup();
 if (ignoresHangup) process.on('SIGHUP', () => undefined);
+let hasStartedJob = false;
 let hasWrittenOutput = false;
 // A reader that closes early (`| head`) is not an error. After `2>&1`, this also receives the errors of stderr, which
 // must not end a job.
@@ -52,6 +53,7 @@ async function main(): Promise<void> {
     sink: { out: writeOutput, flush, err: (text) => void process.stderr.write(text) },
     interrupted: interrupt.signal,
     trapStopSignals,
+    onJobStart: () => (hasStartedJob = true),
     terminals: { out: isatty(1), err: isatty(2) },
     ...(isatty(1) ? { columns: process.stdout.columns, screenSize } : {}),
     input: async () => (isInteractive ? new Uint8Array(0) : Buffer.concat(await process.stdin.toArray())),
@@ -65,13 +67,12 @@ async function main(): Promise<void> {
     interrupted.then(() => sleep(interruptedFlushMs, false)),
   ]);
   if (receivedSignal === undefined) endStartup(code === exitCodes.ok ? commandName : 'error');
+  // A shell continues its loop after any exit status, so a failure after a signal ends with that signal. A job may have
+  // handled the signal, and keeps its status.
+  const wasAborted = code !== exitCodes.ok && !hasStartedJob;
   // Only a signal ends a process whose write is blocked.
-  if (receivedSignal !== undefined && !isFlushed) {
+  if (receivedSignal !== undefined && (wasAborted || !isFlushed)) {
     process.removeAllListeners(receivedSignal).kill(process.pid, receivedSignal);
-  }
-  // Without a handler, the signal has its default effect.
-  if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0) {
-    process.kill(process.pid, receivedSignal);
   }
   dieIfInterrupted(receivedSignal, code);
   // An interrupted command may still wait for standard input, which would keep the process alive.

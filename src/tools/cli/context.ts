@@ -50,6 +50,8 @@ export interface Context {
    * signals.
    */
   trapStopSignals(): void;
+  /** Call it when the command of `lock` or `once` starts. That command then decides the status after a stop signal. */
+  onJobStart(): void;
   readonly isStderrTerminal: boolean;
   /** Returns the current size of the terminal. Undefined if stdout is not a terminal. */
   readonly screenSize: (() => ScreenSize) | undefined;

@@ -32,7 +32,7 @@ import { loadSecurity, loadTlsOptions, printReason } from './tls.ts';
 /** The part of a command's context that comes from the process. bin/main/leasectl.ts supplies it, except in tests. */
 export interface Host
   extends Pick<Context, 'env' | 'sink' | 'interrupted' | 'input'>,
-    Partial<Pick<Context, 'lines' | 'promptSecret' | 'trapStopSignals' | 'screenSize'>> {
+    Partial<Pick<Context, 'lines' | 'promptSecret' | 'trapStopSignals' | 'onJobStart' | 'screenSize'>> {
   readonly resolveServers?: ResolveServers;
   /** Called with the name of the command that is about to run. */
   readonly onCommand?: (name: string) => void;
@@ -197,6 +197,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     promptSecret,
     interrupted,
     trapStopSignals: () => host.trapStopSignals?.(),
+    onJobStart: () => host.onJobStart?.(),
     isStderrTerminal: host.terminals?.err === true,
     screenSize: host.screenSize,
     style: styleOf(host),

@@ -102,6 +102,7 @@ class Job {
     // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl
     // is killed before it can send the PID. On Windows it needs the PID, so it cannot stop the command in that case.
     this.#update({ tree });
+    this.#context.onJobStart();
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ argv, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });

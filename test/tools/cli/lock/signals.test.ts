@@ -278,6 +278,39 @@ test('in a terminal, a background program that drains after Ctrl-C gets no SIGTE
   await host.client.lock('background', () => shows('drained'));
 });
 
+test.each([
+  ['SIGINT', ['lock', 'awaited', '--', 'echo', 'ran']],
+  ['SIGTERM', ['lock', 'awaited', '--wait=5m', '--', 'echo', 'ran']],
+  ['SIGINT', ['elect', 'awaited', 'me']],
+])('%s during the wait ends %j with that signal, after it has left the queue', async (signal, args) => {
+  await using _ = await host.client.lock('awaited');
+  const countKeys = () => host.client.count({ prefix: 'awaited/' }, { withLocks: true });
+  const run = host.leasectl(args);
+  await until(async () => (await countKeys()) === 2);
+  run.child.kill(signal);
+  expect([await run.closed, run.out, await countKeys()]).toEqual([signal, '', 1]);
+});
+
+test('SIGINT while once waits for another run ends it with that signal', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  const { value } = await host.client.once('awaited', { occurrence: 'x' }, async () => {
+    const run = host.leasectl(['once', 'awaited', '--occurrence=y', '--', 'echo', 'ran'], endpoints);
+    await until(() => proxies[0].accepted > 0).then(pause);
+    run.child.kill('SIGINT');
+    return [await run.closed, run.out];
+  });
+  expect(value).toEqual(['SIGINT', '']);
+});
+
+test('SIGINT while lock cannot connect ends it with that signal', async () => {
+  const { proxies, endpoints } = await host.proxies();
+  proxies[0].stall();
+  const run = host.lock(['unconnected', '--wait=5m', 'true'], endpoints);
+  await until(() => proxies[0].accepted > 0);
+  run.child.kill('SIGINT');
+  expect(await run.closed).toBe('SIGINT');
+});
+
 test('in a terminal, Ctrl-C also ends the loop of a script', async (ctx) => {
   const { type, shows } = terminal(ctx);
   type(`bash -c 'for i in 1 2; do leasectl lock loop -- sh -c "echo run$i; exec sleep 100"; done'`, 'Enter');
