@@ -7,23 +7,13 @@ import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { temporaryEndpointsVariable } from '../../src/credentials/cluster-file.ts';
 import { packageUrl } from '../../src/platform/package-files.ts';
 import { treeEnvironment } from '../../src/platform/process-tree.ts';
 import { type ClusterSettings, ProcessCluster } from './cluster.ts';
 
 /** These would connect a program to another cluster, or send it another cluster's credentials. */
-const clientVariables = /^(LEASEHOLD_ENDPOINTS|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
-/**
- * These take precedence over endpoints. A `.env` file supplies any variable that is unset, so they are set to the empty
- * string, which names no cluster.
- */
-const emptiedVariables: NodeJS.ProcessEnv = {
-  LEASEHOLD_CLUSTER_FILE: '',
-  LEASEHOLD_CHAOS_ENDPOINTS: '',
-  LEASECTL_CLUSTER_FILE: '',
-  LEASECTL_DISCOVERY_SRV: '',
-  ETCDCTL_DISCOVERY_SRV: '',
-};
+const clientVariables = /^(LEASEHOLD_(\w+_)?ENDPOINTS|LEASEHOLD_CLUSTER_FILE|LEASECTL_.*|ETCDCTL_(?!API$).*)$/;
 /** These would configure the members. */
 const memberVariables = /^(LEASEHOLD_(?!PROCESS_TREE$).*|ETCD_.*|NODE_OPTIONS)$/;
 
@@ -48,14 +38,24 @@ export async function startTemporaryCluster(settings: ClusterSettings): Promise<
   const owned = resources.move();
   return {
     cluster,
-    env: { ...without(env, clientVariables), ...emptiedVariables },
+    env: without(env, clientVariables),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }
 
+/** The library and leasectl obey only the first. The others serve other clients, and code that reads them itself. */
 export function endpointVariables(endpoints: readonly string[]): NodeJS.ProcessEnv {
   const list = endpoints.join();
-  return { LEASEHOLD_ENDPOINTS: list, LEASECTL_ENDPOINTS: list, ETCDCTL_ENDPOINTS: list };
+  return {
+    [temporaryEndpointsVariable]: list,
+    LEASEHOLD_ENDPOINTS: list,
+    LEASEHOLD_CLUSTER_FILE: '',
+    LEASECTL_ENDPOINTS: list,
+    ETCDCTL_ENDPOINTS: list,
+    // etcdctl prefers ETCDCTL_DISCOVERY_SRV to endpoints, so a `.env` file could lead it to another cluster. It warns
+    // if that variable is empty. So discovery gets a name with an empty label, for which every lookup fails.
+    ETCDCTL_DISCOVERY_SRV_NAME: 'disabled..by-leasehold-cluster',
+  };
 }
 
 /** Starts `cleanup-process.ts`. Returns a function that has it clean up, and waits for that. */

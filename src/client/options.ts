@@ -3,7 +3,7 @@
  * can use only the keys under its own prefix (team.ts).
  */
 
-import { clusterFileVariable } from '../credentials/cluster-file.ts';
+import { clusterFileVariable, temporaryEndpointsVariable } from '../credentials/cluster-file.ts';
 import { checkCall, checkFields } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { invalidArgument } from './errors.ts';
@@ -131,11 +131,13 @@ export function resolveOptions(given: ClusterFileOptions | undefined, env: NodeJ
 /** Checks the names of the options, and decides which cluster they mean. */
 function applyEnvironment(given: ClusterFileOptions | undefined, env: NodeJS.ProcessEnv): ClusterFileOptions {
   const { [chaosEndpointsVariable]: chaos, [clusterFileVariable]: clusterFile, LEASEHOLD_ENDPOINTS: list } = env;
+  const temporary = env[temporaryEndpointsVariable];
   // `??` would also replace null, which the check must reject.
   const options = given === undefined ? {} : given;
   checkCall(`new Client({ ${clientOptions} })`, [options]);
-  if (chaos) return confineToChaosCluster(options, chaos.split(','));
+  if (chaos) return confineToChaosCluster(options, (temporary || chaos).split(','));
   if (options.clusterFile || options.endpoints) return options;
+  if (temporary) return { ...options, endpoints: temporary.split(',') };
   if (clusterFile) return { ...options, clusterFile };
   return list ? { ...options, endpoints: list.split(',').map((endpoint) => endpoint.trim()) } : options;
 }

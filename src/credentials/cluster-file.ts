@@ -7,6 +7,11 @@ import { chmodSync, readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 
 export const clusterFileVariable = 'LEASEHOLD_CLUSTER_FILE';
+/**
+ * The endpoints of the temporary cluster of `leasehold-cluster`. Loaders of `.env` files fill or overwrite the usual
+ * variables, which would lead tests to a real cluster. So while this one is set, no other variable names a cluster.
+ */
+export const temporaryEndpointsVariable = 'LEASEHOLD_TEMPORARY_ENDPOINTS';
 /** Every member's certificates have this name, wherever it runs. */
 export const memberServerName = 'member.leasehold.internal';
 

@@ -8,7 +8,13 @@
  */
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../client/errors.ts';
-import { type ClusterFile, clusterFileVariable, isFileContents, readClusterFile } from '../credentials/cluster-file.ts';
+import {
+  type ClusterFile,
+  clusterFileVariable,
+  isFileContents,
+  readClusterFile,
+  temporaryEndpointsVariable,
+} from '../credentials/cluster-file.ts';
 import { freePorts, listenError } from '../platform/free-ports.ts';
 import { PeerLinks } from '../platform/peer-links.ts';
 import { inspectDataDir } from '../storage/datadir/inspect.ts';
@@ -60,7 +66,7 @@ export async function planMember(options: MemberOptions): Promise<MemberPlan> {
 /** The variable is used only if the options fit a cluster file: a name, a directory, and no addresses. */
 function findClusterFileInEnvironment(options: MemberOptions): string | undefined {
   if (options.name === undefined || options.dataDir === undefined || hasAddresses(options)) return undefined;
-  return process.env[clusterFileVariable];
+  return process.env[temporaryEndpointsVariable] ? undefined : process.env[clusterFileVariable];
 }
 
 function hasAddresses({ peers, host, port }: MemberOptions): boolean {

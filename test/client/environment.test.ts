@@ -13,6 +13,13 @@ test('LEASEHOLD_ENDPOINTS is the default, after the options and LEASEHOLD_CLUSTE
   expect(() => resolveOptions({}, { ...env, LEASEHOLD_CLUSTER_FILE: 'absent.json' })).toThrow('absent.json');
 });
 
+test("a temporary cluster's endpoints precede all other variables, but not the options", () => {
+  const env = { LEASEHOLD_TEMPORARY_ENDPOINTS: supplied.join(), LEASEHOLD_CLUSTER_FILE: 'absent.json' };
+  expect(resolveOptions(undefined, env).endpoints).toEqual(supplied);
+  expect(resolveOptions({ endpoints: ['127.0.0.1:3'] }, env).endpoints).toEqual(['127.0.0.1:3']);
+  expect(() => resolveOptions({ clusterFile: 'named.json' }, env)).toThrow('named.json');
+});
+
 test.each([
   ['no options', undefined, {}],
   ['variables from .env', {}, { LEASEHOLD_CLUSTER_FILE: 'absent.json', LEASEHOLD_ENDPOINTS: '127.0.0.1:3' }],

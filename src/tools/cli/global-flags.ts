@@ -1,6 +1,6 @@
 /** Defines the global flags. A value comes from the command line, else from `LEASECTL_*`, else from `ETCDCTL_*`. */
 import { parseBool, parseDurationMs } from '../../base/argv.ts';
-import { clusterFileVariable, isFileContents } from '../../credentials/cluster-file.ts';
+import { clusterFileVariable, isFileContents, temporaryEndpointsVariable } from '../../credentials/cluster-file.ts';
 import { checkFlag, type Flag, switchFlag, valueFlag } from './flags.ts';
 import { formats } from './output/output.ts';
 
@@ -50,6 +50,9 @@ const ignoredFlags: readonly Flag[] = [
 
 /** All flags that every command accepts. */
 export const allGlobalFlags: readonly Flag[] = [...globalFlags, ...ignoredFlags];
+
+/** The flags that name a cluster. */
+const clusterFlagNames: readonly string[] = ['cluster-file', 'endpoints', 'discovery-srv', 'discovery-srv-name'];
 
 /** The flags that choose the cluster and the user, apart from those whose values are secret. */
 const connectionFlagNames: readonly string[] = [
@@ -126,6 +129,8 @@ export class FlagValues {
     if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.get(name);
     // The variables may be left from another cluster.
     if (this.#given.has('cluster-file') && ['endpoints', 'cacert', 'cert', 'key'].includes(name)) return undefined;
+    const temporary = this.#env[temporaryEndpointsVariable];
+    if (temporary && clusterFlagNames.includes(name)) return name === 'endpoints' ? temporary : undefined;
     const variable = name.toUpperCase().replaceAll('-', '_');
     const fallback = name === 'cluster-file' ? clusterFileVariable : `ETCDCTL_${variable}`;
     const value = this.#env[`LEASECTL_${variable}`] || this.#env[fallback] || undefined;

@@ -173,6 +173,14 @@ test('the library names a file that it cannot use', async () => {
   );
 });
 
+test('under leasehold-cluster, an embedded member ignores the variable', async () => {
+  vi.stubEnv('LEASEHOLD_TEMPORARY_ENDPOINTS', 'unix://missing').stubEnv('LEASEHOLD_CLUSTER_FILE', 'missing.json');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const cluster = await createCluster(['only']);
+  await using member = await startMember({ name: 'only', dataDir: cluster.dataDir('only') });
+  expect(await member.client().get('key')).toBeUndefined();
+});
+
 test('one variable serves an embedded member, the library and leasectl', async () => {
   const cluster = await createCluster(['only']);
   expect(() => new Client()).toThrow('set LEASEHOLD_CLUSTER_FILE');

@@ -86,18 +86,26 @@ describe('with more time', { tags: ['slow'], ...patience }, () => {
     'LEASEHOLD_CHAOS_ENDPOINTS=unix://missing',
     'LEASECTL_ENDPOINTS=unix://missing',
     'ETCDCTL_ENDPOINTS=unix://missing',
+    'LEASEHOLD_CLUSTER_FILE=missing.json',
     'LEASECTL_CLUSTER_FILE=missing.json',
     // The resolver rejects a name with an empty label, and sends no query.
     'LEASECTL_DISCOVERY_SRV=missing..invalid',
     'ETCDCTL_DISCOVERY_SRV=missing..invalid',
-  ])('%s in a .env file has no effect on leasectl or the library', async (line) => {
+  ])('%s has no effect on leasectl or the library, even if it is overwritten', async (line) => {
     const cwd = createApp({
-      '.env': line,
       'app.mjs': `${prelude} console.log((await client.get('a')).text); await client.close();`,
     });
-    const script = `node --env-file=.env ${join(root, 'dist/bin/leasectl.js')} put a b; node --env-file=.env app.mjs`;
+    const script = `export ${line}; node ${join(root, 'dist/bin/leasectl.js')} put a b; node app.mjs`;
     const run = start(one('sh', '-ec', script), { cwd });
     expect([await run.ended(), run.stdout]).toEqual([0, 'OK\nb\n']);
+  });
+
+  test('etcdctl prints no warning, and cannot discover another cluster', async ({ skip }) => {
+    skip(spawnSync('etcdctl', ['version']).status !== 0, 'needs the program etcdctl');
+    const script = 'etcdctl put a b 2>&1; ETCDCTL_DISCOVERY_SRV=missing..invalid etcdctl get a';
+    const run = start(one('sh', '-ec', script));
+    expect([(await run.ended()) === 0, run.stdout]).toEqual([false, 'OK\n']);
+    expect(run.stderr).toContain('lookup _etcd-client-disabled..by-leasehold-cluster._tcp.');
   });
 
   test('two run at once, each with its own members, data and flags', async () => {

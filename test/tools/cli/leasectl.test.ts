@@ -591,6 +591,13 @@ it("uses the library's variable for endpoints, unless something else names a clu
   expect(withFile.err).toContain('missing.json');
 });
 
+it("a temporary cluster's endpoints precede all other variables, but not the flags", async () => {
+  const env = { LEASEHOLD_TEMPORARY_ENDPOINTS: server.endpoint, LEASEHOLD_CLUSTER_FILE: 'missing.json' };
+  expect(await runLeasectl(['get', 'a'], env)).toMatchObject({ code: 0 });
+  expect((await runLeasectl(['get', 'a', '--endpoints=no such'], env)).err).toContain('no such');
+  expect((await runLeasectl(['get', 'a', '--cluster-file=named.json'], env)).err).toContain('named.json');
+});
+
 it('completes commands, flags and flag values', async () => {
   const next = async (...words: string[]) =>
     (await runLeasectl(['__complete', ...words])).out.split('\n').map((line) => line.split('\t')[0]);
