@@ -83,6 +83,14 @@ function startFailure(executable: string, env: NodeJS.ProcessEnv, error: NodeJS.
   };
 }
 
+/**
+ * The text of a failure to start has the program's name, which is a whole command line if that was quoted by mistake.
+ * It may have a password, so text that can be stored in the cluster says only how the program ended.
+ */
+export function formatStatus({ hasStarted, text, shellCode }: ChildFailure): string {
+  return hasStarted ? text : `exit status ${shellCode}`;
+}
+
 export function signalFailure(name: string, number: number): ChildFailure {
   return { text: `signal: ${name}`, code: signalExitCode, shellCode: 128 + number, hasStarted: true };
 }

@@ -2,6 +2,7 @@
 import type { Held, JobContext, OnceOptions } from '../../../client/client.ts';
 import { hasCode } from '../../../client/errors.ts';
 import { parseOnceKind } from '../../../client/once/options.ts';
+import { formatStatus } from '../child.ts';
 import type { Command } from '../context.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { parsePeriodMs, parseSeconds, switchFlag, valueFlag } from '../flags.ts';
@@ -61,7 +62,7 @@ See docs/develop/jobs.md.`,
       }
       if (failure === undefined) return;
       exit = new Exit(failure.shellCode, failure.hasStarted ? '' : failure.text);
-      throw new Error(failure.text);
+      throw new Error(formatStatus(failure));
     };
     try {
       const result = await client.once(name, options, runCommand);

@@ -60,6 +60,14 @@ test("a failed command's error output is not stored in the cluster", async () =>
   expect(out).not.toContain('swordfish');
 });
 
+test('the name of a command that cannot start is shown, but not stored in the cluster', async () => {
+  const result = await run('once', 'quoted', '--occurrence=x', '--', 'mysql -pswordfish db');
+  expect(result).toMatchObject({ code: 127, err: expect.stringContaining('"mysql -pswordfish db": executable file') });
+  const { out } = await run('get', '--prefix', 'once:quoted');
+  expect(out).not.toContain('swordfish');
+  expect(out).toContain('exit status 127');
+});
+
 test("a daemon keeps the command's error output after leasectl has exited", { tags: ['linux'] }, async () => {
   const daemon = 'for i in $(seq 600); do [ -e daemon.go ] && break; sleep 0.05; done; echo served >&2';
   const script = `setsid sh -c '${daemon}' &`;
