@@ -17,7 +17,7 @@ import { onAbort } from '../../../client/abort.ts';
 import { systemClock } from '../../../client/clock.ts';
 import { watchGroupSignals } from '../../../platform/group-signals.ts';
 import { needsSession, treeEnvironment } from '../../../platform/process-tree.ts';
-import type { ChildFailure } from '../child.ts';
+import { type ChildFailure, formatStatus } from '../child.ts';
 import type { Context } from '../context.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
@@ -56,7 +56,10 @@ export interface JobSpec {
   readonly maxHoldMs: number | undefined;
 }
 
-/** Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost. */
+/**
+ * Resolves to the command's failure, if any, when its processes have exited. Throws an `Exit` if the lock was lost, or
+ * `--max-hold` was exceeded.
+ */
 export async function runJob(context: Context, holder: Holder, spec: JobSpec): Promise<ChildFailure | undefined> {
   const supervisor = new SupervisorHandle(await startProcess('supervisor'));
   let launcher = directLauncher;
@@ -78,6 +81,7 @@ class Job {
   #state: JobState;
   /** Set when the lock is lost; resolves when the reason has been printed. */
   #loss: Promise<void> | undefined;
+  #hasExceededMaxHold = false;
 
   constructor(context: Context, holder: Holder, supervisor: SupervisorHandle) {
     this.#context = context;
@@ -109,12 +113,12 @@ class Job {
     const finishMaxHold = maxHoldMs === undefined ? undefined : this.#startMaxHold(maxHoldMs);
     const failure = await this.#supervise(ended, launcher);
     finishMaxHold?.();
-    if (this.#loss !== undefined) {
-      await this.#loss;
-      // A lost lock is a failure even if the command has succeeded, so the exit code is never 0.
-      throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
-    }
-    return failure;
+    if (this.#loss === undefined && !this.#hasExceededMaxHold) return failure;
+    await this.#loss;
+    const cause = this.#loss === undefined ? '--max-hold exceeded' : 'lock lost';
+    const status = failure === undefined ? 'exit status 0' : formatStatus(failure);
+    // Either is a failure even if the command has succeeded, so the exit code is never 0.
+    throw new Exit(failure?.code ?? exitCodes.error, `${cause} (${status})`);
   }
 
   /**
@@ -122,18 +126,20 @@ class Job {
    * only when the caller reports their exit with the returned function, or when they have outlasted SIGKILL.
    */
   #startMaxHold(ms: number): () => void {
-    // This deletes the lock's key and aborts `held.signal`. The loss has been reported by then.
+    // This deletes the lock's key and aborts `held.signal`.
     const giveUpLock = (): void => this.#holder.held.exceedMaxHold(ms);
-    let isExceeded = false;
     let timer = systemClock.after(ms, () => {
-      isExceeded = true;
+      this.#hasExceededMaxHold = true;
       this.#stopWith('SIGTERM');
-      this.#reportLoss(async () => maxHoldReason(ms));
-      timer = systemClock.after(this.#state.graceMs + unkillableMs, giveUpLock);
+      this.#print(`the command has run for longer than --max-hold=${ms / 1_000}s; stopping it`);
+      timer = systemClock.after(this.#state.graceMs + unkillableMs, () => {
+        this.#reportLoss(async () => maxHoldReason(ms));
+        giveUpLock();
+      });
     });
     return () => {
       timer.cancel();
-      if (isExceeded) giveUpLock();
+      if (this.#hasExceededMaxHold) giveUpLock();
     };
   }
 

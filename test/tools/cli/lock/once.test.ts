@@ -139,7 +139,8 @@ test.each([
   expect(state()).toMatch(/^[^Z]/);
   expect(await host.client.lock(lock, state)).toMatch(/^(Z|$)/);
   expect(await command.closed).not.toBe(0);
-  expect(command.err).toContain('lock lost: it was held for longer than --max-hold=0.5s');
+  expect(command.err).toContain('the command has run for longer than --max-hold=0.5s');
+  expect(command.err).not.toContain('lock lost');
   expect((await run('why', lock)).out).toContain('when it exceeded its maximum hold time of 500 ms');
 });
 

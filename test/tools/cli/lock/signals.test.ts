@@ -83,6 +83,18 @@ test('--max-hold sends SIGTERM only to the command', async () => {
   expect(run.out).toBe('ready\ncommand SIGTERM\n');
   run.child.stdin.end();
   expect(await run.closed).toBe(1);
+  expect(run.err).toBe(
+    'the command has run for longer than --max-hold=5s; stopping it\nError: --max-hold exceeded (exit status 0)\n',
+  );
+});
+
+test('a lock that is lost after --max-hold has begun to stop the command is reported', async () => {
+  const run = await startDraining(['lock', 'overdue', '--max-hold=5s']);
+  await until(() => run.out.includes('command'));
+  await host.client.delete({ prefix: 'overdue/' }, { withLocks: true });
+  await until(() => run.out.includes('worker'));
+  run.child.stdin.end();
+  expect([await run.closed, run.err]).toEqual([1, expect.stringContaining('lock lost: its key was deleted')]);
 });
 
 /** A program that drains for a second after `signal`. Any further stop signal ends it at once. */
