@@ -32,8 +32,8 @@ const lock: Command = {
   usage: '<name> [--] [command args...]',
   summary: 'Take a lock, and hold it for a command or until interrupted',
   about: `If leasectl is told to stop, the command gets the same signal, and its descendants get SIGTERM when it has exited or
-late in --grace. If the lock is lost, all get SIGTERM at once. SIGKILL follows after --grace, and the lock is released
-after they have exited. The command's environment contains ETCD_LOCK_KEY,
+late in --grace. If the lock is lost, all get SIGTERM at once. SIGKILL follows after --grace, and within --ttl of
+a loss. The lock is released after they have exited. The command's environment contains ETCD_LOCK_KEY,
 ETCD_LOCK_REV and the fencing token LEASEHOLD_LOCK_TOKEN. The exit code is the command's, never 0 if the lock was
 lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop/lock-command.md.`,
   examples: [
