@@ -91,8 +91,11 @@ interface Invocation extends CommandLine {
 function parseInvocation(argv: readonly string[], style: Style): Invocation | string {
   if (argv[0] === '__complete') return formatCompletions(argv.slice(1), allCommands);
   if (argv.length === 1 && argv[0] === '--version') return parseInvocation(['version'], style);
-  // The command is not known yet, so this first pass accepts the flags of all commands.
-  const firstPass = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags = [] }) => flags)]);
+  // The command is not known yet, so this first pass accepts the flags of all commands. One name, such as `--prefix`,
+  // may be a switch of one command and take a value in another. Read as a switch, it is valid for both, so those lead.
+  const allFlags = allCommands.flatMap(({ flags = [] }) => flags);
+  const switches = allFlags.filter(({ kind }) => kind === 'switch');
+  const firstPass = parseCommandLine(argv, [...allGlobalFlags, ...switches, ...allFlags]);
   const wantsHelp = firstPass.flags.get('help') === 'true' || firstPass.args[0] === 'help';
   const words = firstPass.args[0] === 'help' ? firstPass.args.slice(1) : firstPass.args;
   if (words.length === 0) return overviewHelp(groups, style);
