@@ -1,5 +1,5 @@
 /** Checks one job of the simulation in operation.ts against what its instances and its operator have experienced. */
-import type { JobContext, ScheduleFailure } from '../../../src/client/client.ts';
+import type { JobContext, JobRun, ScheduleFailure } from '../../../src/client/client.ts';
 import { Violation } from '../violation.ts';
 
 interface Run {
@@ -7,6 +7,8 @@ interface Run {
   readonly host: string;
   outcome?: 'succeeded' | 'failed';
 }
+
+type RecordedRun = Pick<JobRun, 'host' | 'result' | 'occurrence' | 'attempt'>;
 
 /** What has happened to one scheduled time. */
 interface Time {
@@ -40,7 +42,7 @@ export class OperationChecks {
   readonly #times = new Map<number, Time>();
   #last: JobContext | undefined;
   /** The recorded starts by their token, oldest first. */
-  readonly #recorded = new Map<string, { readonly host: string; readonly result: string }>();
+  readonly #recorded = new Map<string, RecordedRun>();
 
   constructor(name: string, attempts: number) {
     this.name = name;
@@ -86,8 +88,10 @@ export class OperationChecks {
   }
 
   /** Whether the host's latest run, among the five before this one, has not succeeded. */
-  hasFailedOn(host: string, { token }: JobContext): boolean {
-    const earlier = [...this.#recorded].filter(([each]) => BigInt(each) < token).slice(-5);
+  hasFailedOn(host: string, { token, occurrence, attempt }: JobContext): boolean {
+    // A resumed start has replaced the one with its attempt, but the job may begin before `onRecord` has seen that.
+    const isReplaced = (run: RecordedRun): boolean => run.occurrence === occurrence && run.attempt === attempt;
+    const earlier = [...this.#recorded].filter(([each, run]) => BigInt(each) < token && !isReplaced(run)).slice(-5);
     return (earlier.findLast(([, run]) => run.host === host)?.[1].result ?? 'succeeded') !== 'succeeded';
   }
 
