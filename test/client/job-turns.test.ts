@@ -60,6 +60,16 @@ test('the host of a crashed run goes after the others, although its process is n
     expect(attempts).toEqual(['crashing', 'healthy']);
   }));
 
+test('V21: an instance that has missed the end of a crashed run keeps its turn', () =>
+  scheduled(async ({ clock, start, newHost, wait }) => {
+    const [host, lateMs] = [newHost(), []];
+    const options = { cron: '* * * * *', ttl: '5s' };
+    await start(options, () => new Promise(() => host.kill()), host);
+    await start(options, ({ occurrence }) => lateMs.push(clock.wallMs() - Date.parse(occurrence)));
+    await wait(130_000);
+    expect(lateMs).toEqual([expect.toSatisfy((ms) => ms < 500)]);
+  }));
+
 test('an instance that always fails loses a job with one attempt to a healthy one', () =>
   scheduled(async ({ start, wait, errors }) => {
     await start({ cron: '* * * * *' }, fail);

@@ -7,8 +7,3 @@ test.each([0n, 1n])('F14, F17, V18, V21: two hours, seed %i', { tags: ['slow'], 
   const names = ['crashes in a loop', 'lost responses', 'times paused', 'times reported', 'requests that succeeded'];
   for (const name of names) expect(counts[name], name).toBeGreaterThan(5);
 });
-
-test('V21: an instance that has missed the end of a crashed run keeps its turn', { tags: ['slow'] }, async () => {
-  const { counts } = await runOperation(74n, { members: 1 });
-  expect(counts['crashes in a loop']).toBeGreaterThan(0);
-});
