@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from '../../src/client/client.ts';
 import { withLeasehold } from './clusters.ts';
-import { installPackages } from './locks/packages.ts';
-import { startRedis } from './locks/servers.ts';
 import { type Benchmark, select } from './options.ts';
+import { installPackages } from './peer-packages.ts';
+import { startRedis } from './peer-servers.ts';
 import { medianWithRange, progress, type Row, table } from './report.ts';
 import { withClusters } from './with-clusters.ts';
 

@@ -9,7 +9,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { startPostgres } from '../../scripts/bench/locks/servers.ts';
+import { startPostgres } from '../../scripts/bench/peer-servers.ts';
 import { MissingPrerequisite } from '../../scripts/compat/client.ts';
 import { root } from '../../scripts/steps.ts';
 import { freePorts } from '../../src/platform/free-ports.ts';

@@ -6,10 +6,10 @@ import { runCommand } from '../../compat/build-cache.ts';
 import { withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Benchmark, select } from '../options.ts';
+import { installPackages } from '../peer-packages.ts';
+import { type Servers, startPostgres, startRedis } from '../peer-servers.ts';
 import { medianWithRange, progress, type Row, table } from '../report.ts';
 import { withClusters } from '../with-clusters.ts';
-import { installPackages } from './packages.ts';
-import { type Servers, startPostgres, startRedis } from './servers.ts';
 
 interface Workload {
   readonly clients: number;

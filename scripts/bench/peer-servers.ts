@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { chownSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../../../cluster/launcher/poll.ts';
-import { freePorts } from '../../../src/platform/free-ports.ts';
-import { MissingPrerequisite } from '../../compat/client.ts';
-import { findUnprivilegedUser, postgresBin } from '../../compat/postgres.ts';
+import { until } from '../../cluster/launcher/poll.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
+import { MissingPrerequisite } from '../compat/client.ts';
+import { findUnprivilegedUser, postgresBin } from '../compat/postgres.ts';
 
 export interface Servers {
   /** `host:port` of each server. */
