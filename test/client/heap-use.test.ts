@@ -58,3 +58,13 @@ test('an idle schedule takes a bounded amount of memory', async () => {
   expect(bytes).toBeGreaterThan(1_000);
   expect(bytes).toBeLessThanOrEqual(scheduleBytesMax);
 });
+
+test("a client's schedules beyond the first 16 share one watch, which ends with the last of them", async () => {
+  await until(async () => (await countWatchers()) === 0);
+  await using client = new Client({ endpoints: target.endpoints });
+  const open = (_, at) => client.schedule(`shared-${at}`, { cron: '@yearly' }, () => {});
+  const schedules = await Promise.all(Array.from({ length: 100 }, open));
+  await expect.poll(countWatchers).toBe(16 * 2 + 1);
+  await Promise.all(schedules.map((each) => each.close()));
+  await expect.poll(countWatchers).toBe(0);
+});

@@ -188,7 +188,7 @@ test('F14: a start shares a read only if that is recent, and agrees with its cop
   expect(recent.confirms(at(6_500))).toBe(false);
 });
 
-test("an operator reaches a schedule that shares its client's watch, and closing all ends that watch", () =>
+test("an operator reaches each of a client's many schedules, and closing them leaves no timer", () =>
   scheduled(async ({ newHost, wait, other }) => {
     const [host, runs] = [newHost(), []];
     const client = host.client();

@@ -55,6 +55,11 @@ for (const [server, start, tags] of [
     await awaitRuns(5);
     await Promise.all(closeCurrent.map((close) => close()));
     await awaitRuns(3);
+    // The previous release obeys this release's pause: two scheduled times pass without a start.
+    await job.pause();
+    const pausedMs = Date.now();
+    await expect.poll(() => Date.now(), soon).toBeGreaterThan(pausedMs + 2_500);
+    expect(runs.filter(({ timeMs }) => timeMs > pausedMs)).toEqual([]);
     await closeLast();
 
     const expected = [];
